@@ -82,6 +82,7 @@ nav:
       - deploy.md
       - kubernetes.md
       - kubernetes-servers.md
+      - gitops.md
       - history.md
       - postgresql.md
       - security.md

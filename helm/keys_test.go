@@ -3,6 +3,7 @@ package helm_test
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -21,8 +22,11 @@ import (
 // A secret is a Secret that the chart makes.
 type secret struct {
 	Kind     string
-	Metadata struct{ Annotations map[string]string }
-	Data     map[string]string
+	Metadata struct {
+		Name                string
+		Labels, Annotations map[string]string
+	}
+	Data map[string]string
 }
 
 // secrets returns those among what the chart has rendered, by the hook they are.
@@ -42,16 +46,36 @@ func secrets(t *testing.T, text string) map[string]secret {
 	}
 }
 
+// secretsOfInstall returns the Secrets of a Helm that is connected to an empty cluster.
+func secretsOfInstall(t *testing.T, isServer bool) map[string]secret {
+	t.Helper()
+	api := httptest.NewServer(kubernetesWith(t, "/api/v1/namespaces/prod/secrets", object{"kind": "SecretList", "apiVersion": "v1", "items": []object{}}))
+	defer api.Close()
+	stdout, stderr, err := helm(t, "template", "tandem", "tandem", "--namespace=prod", "--dry-run=server",
+		"--kube-apiserver="+api.URL, "--disable-openapi-validation", fmt.Sprint("--set=server.enabled=", isServer),
+		"--set=nodes.default=null,networkPolicy.enabled=false,registrar.podDisruptionBudget=null")
+	if err != nil || strings.Contains(stdout, "kind: Job") {
+		t.Fatalf("want an install without a Job: %v\n%s", err, stderr)
+	}
+	return secrets(t, stdout)
+}
+
 func TestKeys_areFreshAndWork(t *testing.T) {
 	t.Parallel()
-	all := secrets(t, render(t, "default"))
+	all := secretsOfInstall(t, false)
 	made, removed := all["pre-install,pre-upgrade"], all["post-delete"]
 	if len(all) != 2 || !maps.Equal(made.Data, removed.Data) {
 		t.Fatalf("secrets are %v, want one twice: who applies both shall lose nothing", slices.Collect(maps.Keys(all)))
 	}
-	if again := secrets(t, render(t, "three")); again["post-delete"].Data["node"] == made.Data["node"] {
+	if again := secretsOfInstall(t, false); again["post-delete"].Data["node"] == made.Data["node"] {
 		t.Error("two releases have the same keys")
 	}
+	checkKeys(t, made)
+}
+
+// checkKeys checks that registrars can use the Secret.
+func checkKeys(t *testing.T, made secret) {
+	t.Helper()
 	dir := t.TempDir()
 	for name, data := range made.Data {
 		text, err := base64.StdEncoding.DecodeString(data)

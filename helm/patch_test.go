@@ -123,6 +123,7 @@ func TestPatches_sayWhatIsWrong(t *testing.T) {
 	for _, c := range []struct{ patch, want string }{
 		{"kind: Ingress", "patches[0] matches nothing: with these values, the chart has no Ingress to patch"},
 		{"kind: StatefulSet, metadata: {name: registrar}", "no StatefulSet named registrar. Choose one of tandem-registrar."},
+		{"kind: Secret, immutable: true", "only its metadata can be patched"},
 		{"op: add, path: /spec", "'/patches/0': missing property 'kind'"},
 		{"kind: Service, name: tandem-gateway", "additional properties 'name' not allowed"},
 		{gateway + "spec: {ports: {port: 1}}", "patches[0] for Service tandem-gateway: .spec.ports must be a list, but the patch has a map"},
@@ -130,7 +131,7 @@ func TestPatches_sayWhatIsWrong(t *testing.T) {
 		{gateway + "spec: {ports: [{name: x, $patch: delete}]}", ".spec.ports[0] deletes nothing"},
 		{gateway + "spec: {$patch: replace}", ".spec.$patch is not supported here"},
 	} {
-		_, stderr, err := helm(t, "template", "tandem", "tandem", valuesFlag(t, "patches: [{"+c.patch+"}]"))
+		_, stderr, err := helm(t, "template", "tandem", "tandem", "--set=keys.creator=job", valuesFlag(t, "patches: [{"+c.patch+"}]"))
 		if err == nil || !strings.Contains(stderr, c.want) {
 			t.Errorf("{%s}: %v\n%s\nwant %q", c.patch, err, stderr, c.want)
 		}

@@ -14,11 +14,22 @@ import (
 
 func TestServers_takeTheKeysOfTheSecretAndNodesGetFew(t *testing.T) {
 	t.Parallel()
-	all, seed := secrets(t, render(t, "server")), t.TempDir()
+	all := secretsOfInstall(t, true)
 	if len(all) != 1 {
 		t.Fatalf("there are %d Secrets, want none that an uninstall removes", len(all))
 	}
-	for name, data := range all["pre-install,pre-upgrade"].Data {
+	checkServerKeys(t, all["pre-install,pre-upgrade"])
+	const items = "items:[map[key:node path:node] map[key:node-tokens path:tokens] map[key:ca.crt path:ca.crt]]"
+	if got := fmt.Sprint(pod(byName(t, render(t, "server"))["Deployment/tandem-node"])["volumes"]); !strings.Contains(got, items) {
+		t.Errorf("nodes have the volumes %s", got)
+	}
+}
+
+// checkServerKeys checks that servers and their nodes can use the Secret.
+func checkServerKeys(t *testing.T, made secret) {
+	t.Helper()
+	seed := t.TempDir()
+	for name, data := range made.Data {
 		text, err := base64.StdEncoding.DecodeString(data)
 		if err != nil {
 			t.Fatal(err)
@@ -32,10 +43,6 @@ func TestServers_takeTheKeysOfTheSecretAndNodesGetFew(t *testing.T) {
 	}
 	if got, want := read(t, seed+"/node-tokens"), "observe "+read(t, seed+"/metrics-token")+"\n"; got != want {
 		t.Errorf("nodes have the tokens %q, want %q", got, want)
-	}
-	const items = "items:[map[key:node path:node] map[key:node-tokens path:tokens] map[key:ca.crt path:ca.crt]]"
-	if got := fmt.Sprint(pod(byName(t, render(t, "server"))["Deployment/tandem-node"])["volumes"]); !strings.Contains(got, items) {
-		t.Errorf("nodes have the volumes %s", got)
 	}
 }
 

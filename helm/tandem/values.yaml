@@ -55,9 +55,13 @@ realm: default
 keys:
   # A Secret with the files that `tandem keys new` makes: node, registrar and tokens. Servers need
   # [three more](#your-own-keys). If empty, the chart creates the Secret FULLNAME-keys once; upgrades and rollbacks do not
-  # change it. Set this if Helm only renders templates, as with Argo CD, because the chart would otherwise create new keys
-  # each time. Also set it if Helm runs no hooks, as with `--no-hooks`, because a hook creates the Secret.
+  # change it.
   existingSecret: ""
+  # [What creates that Secret](../../docs/gitops.md#how-the-keys-are-created): `hook` or `job`. Choose `job` under Argo CD or
+  # `helm template`, and if Helm runs no hooks. If empty, the chart uses the Job only for servers that such a tool renders.
+  creator: ""
+  # The image of that Job, with its tag. Set this if `image` is your own, and was built from an earlier release.
+  image: ""
 
 # Encryption of NATS and HTTP. Without TLS, anyone who can listen on the pods' network can read messages and tokens.
 tls:

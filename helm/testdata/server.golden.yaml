@@ -1,4 +1,27 @@
 ---
+# Source: tandem/templates/keys-job.yaml
+# The Job must reach the API server, whose address and port differ between clusters.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: tandem-keys
+  labels:
+    helm.sh/chart: tandem-0.6.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: keys
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: "tandem"
+      app.kubernetes.io/instance: "tandem"
+      app.kubernetes.io/component: keys
+  policyTypes: [Egress]
+  egress: [{}]
+
+---
 # Source: tandem/templates/networkpolicy.yaml
 # Nothing comes in but from the pods of this release, and what the policies below add.
 apiVersion: networking.k8s.io/v1
@@ -137,6 +160,21 @@ spec:
       app.kubernetes.io/component: registrar
 
 ---
+# Source: tandem/templates/keys-job.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tandem-keys
+  labels:
+    helm.sh/chart: tandem-0.6.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: keys
+automountServiceAccountToken: false
+
+---
 # Source: tandem/templates/serviceaccount.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -149,6 +187,39 @@ metadata:
     app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
+
+---
+# Source: tandem/templates/keys-job.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tandem-keys
+  labels:
+    helm.sh/chart: tandem-0.6.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: keys
+rules:
+  - {apiGroups: [""], resources: [secrets], verbs: [create]}
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [tandem-registrar], verbs: [get]}
+
+---
+# Source: tandem/templates/keys-job.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tandem-keys
+  labels:
+    helm.sh/chart: tandem-0.6.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: keys
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tandem-keys}
+subjects: [{kind: ServiceAccount, name: tandem-keys}]
 
 ---
 # Source: tandem/templates/nodes-service.yaml
@@ -561,6 +632,80 @@ spec:
             storage: 3Gi
 
 ---
+# Source: tandem/templates/keys-job.yaml
+# Creates the Secret with the keys of the cluster, unless it exists. The other pods wait for that Secret.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: tandem-keys-1b8f0efc
+  annotations:
+    argocd.argoproj.io/hook: Sync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+  labels:
+    helm.sh/chart: tandem-0.6.0
+    app.kubernetes.io/name: "tandem"
+    app.kubernetes.io/instance: "tandem"
+    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: keys
+spec:
+  activeDeadlineSeconds: 1800
+  ttlSecondsAfterFinished: 600
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: keys
+        app.kubernetes.io/instance: tandem
+        app.kubernetes.io/name: tandem
+        app.kubernetes.io/version: 0.6.0
+        kuma.io/sidecar-injection: disabled
+        sidecar.istio.io/inject: "false"
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
+        consul.hashicorp.com/connect-inject: "false"
+        linkerd.io/inject: disabled
+    spec:
+      restartPolicy: Never # Failed pods keep their logs.
+      serviceAccountName: tandem-keys
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: keys
+          image: "ghcr.io/tandem-actors/tandem:0.6.0"
+          imagePullPolicy: IfNotPresent
+          command: [/bin/registrar, keys, show, /etc/tandem/keys]
+          env:
+            - name: TANDEM_KEYS_SECRET # The command creates this Secret if the directory has no keys.
+              value: "{\"account\":\"/var/run/secrets/kubernetes.io/serviceaccount\",\"metadata\":{\"labels\":{\"app.kubernetes.io/managed-by\":\"Helm\",\"app.kubernetes.io/name\":\"tandem\",\"app.kubernetes.io/version\":\"0.6.0\",\"helm.sh/chart\":\"tandem-0.6.0\"},\"name\":\"tandem-keys\"},\"servers\":\"tandem-registrar\"}"
+          volumeMounts:
+            - {name: keys, mountPath: /etc/tandem/keys, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {memory: 256Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+      volumes:
+        - {name: tmp, emptyDir: {medium: Memory}}
+        - name: keys
+          secret:
+            secretName: tandem-keys
+            optional: true
+            defaultMode: 0440
+            items: [{key: node, path: node}, {key: registrar, path: registrar}]
+
+---
 # Source: tandem/templates/server-service.yaml
 apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -636,34 +781,6 @@ spec:
     - port: http-plain
       path: /metrics
       authorization: {credentials: {name: tandem-keys, key: metrics-token}}
----
-# Source: tandem/templates/keys.yaml
-# Fresh keys of the cluster. They outlast the release, as the volumes do.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: tandem-keys
-  annotations:
-    helm.sh/hook: pre-install,pre-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation
-  labels:
-    helm.sh/chart: tandem-0.6.0
-    app.kubernetes.io/name: "tandem"
-    app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.6.0"
-    app.kubernetes.io/managed-by: Helm
-type: Opaque
-data:
-  admin-token: FRESH
-  ca.crt: FRESH
-  ca.key: FRESH
-  metrics-token: FRESH
-  node: FRESH
-  node-tokens: FRESH
-  owners: Kgo=
-  registrar: FRESH
-  tokens: FRESH
-
 ---
 # Source: tandem/templates/tests/context.yaml
 # `helm test` asks the registrars whether all is well. Then it joins the cluster as a node, opens a context with an actor

@@ -1,6 +1,6 @@
 {{- include "tandem.render" (list . "keys") }}
 {{- define "tandem.objects.keys" }}
-{{- if and (not .Values.insecure) (not .Values.keys.existingSecret) }}
+{{- if eq (include "tandem.keysCreator" .) "hook" }}
 {{- $name := include "tandem.keys" . }}
 {{- $old := lookup "v1" "Secret" .Release.Namespace $name }}
 {{- if and .Values.server.enabled (not $old) (lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-registrar" (include "tandem.fullname" .))) }}

@@ -2,11 +2,11 @@
 {{- if .Values.patches }}
 {{- include "tandem.complete" . }}
 {{- $names := dict }}
-{{- if not (or .Values.insecure .Values.keys.existingSecret) }}{{/* The Secret of servers is not rendered once it exists. */}}
+{{- if include "tandem.keysCreator" . }}{{/* The Secret is not rendered if it exists, or if a Job creates it. */}}
 {{- $_ := set $names "Secret" (list (include "tandem.keys" .)) }}
 {{- end }}
 {{- range list
-  "certificate" "go" "handover" "keys" "networkpolicy" "nodes" "nodes-service" "prometheusrule"
+  "certificate" "go" "handover" "keys" "keys-job" "networkpolicy" "nodes" "nodes-service" "prometheusrule"
   "registrar" "registrar-service" "server-service" "serviceaccount" "servicemonitor" "tests/context" }}
 {{- range include (print "tandem.objects." .) $ | splitList "\n---\n" }}
 {{- with fromYaml . }}
