@@ -152,13 +152,13 @@ func kubernetesWith(t *testing.T, path string, there object) http.HandlerFunc {
 
 func TestKeys_notesSayThatHooksAreNeeded(t *testing.T) {
 	t.Parallel()
-	for secret, want := range map[string]bool{"": true, "mine": false} {
-		stdout, stderr, err := helm(t, "install", "tandem", "tandem", "--dry-run=client", "--no-hooks", "--set=keys.existingSecret="+secret)
+	for value, want := range map[string]bool{"keys.creator=": true, "keys.creator=job": false, "keys.existingSecret=mine": false} {
+		stdout, stderr, err := helm(t, "install", "tandem", "tandem", "--dry-run=client", "--no-hooks", "--set="+value)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, stderr)
 		}
 		if got := strings.Contains(stdout, "If hooks are off"); got != want {
-			t.Errorf("with keys.existingSecret=%q, the notes speak of hooks: %t, want %t", secret, got, want)
+			t.Errorf("with %s, the notes speak of hooks: %t, want %t", value, got, want)
 		}
 	}
 }

@@ -184,6 +184,12 @@ func TestInstall_withoutHooks(t *testing.T) {
 	r.isWell(t)
 }
 
+func TestInstall_withAJobInsteadOfHooks(t *testing.T) {
+	r := prepare(t)
+	run(t, "helm", "install", "tandem", chart, "--namespace="+r.namespace, "--no-hooks", "--wait", "--set=nodes.default=null,keys.creator=job")
+	r.isWell(t)
+}
+
 func TestImage_hasLabels(t *testing.T) {
 	needRig(t)
 	archive, err := os.ReadFile(filepath.Join(os.Getenv("RIG"), "images/tandem.tar"))
