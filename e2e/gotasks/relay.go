@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/client"
@@ -47,9 +46,6 @@ func answer(handle func(context.Context, *http.Request) (string, error)) http.Ha
 		case err == nil:
 			_, _ = fmt.Fprint(w, text) // The test may have left.
 		case errors.Is(err, cluster.ErrUnreachable), errors.Is(err, cluster.ErrBusy), errors.Is(err, ctx.Err()):
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		// A server whose clock is wrong by months issues itself a certificate for that time.
-		case strings.Contains(err.Error(), "certificate has expired or is not yet valid"):
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		default:
 			http.Error(w, err.Error(), http.StatusBadRequest)

@@ -3,6 +3,7 @@ package backend
 import (
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -33,6 +34,10 @@ func hasCode(err error, code string) bool {
 func (t *try) failureOf(err error) *runapi.Failure {
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		return cmp.Or(t.failureOfWork(p), t.failureOfRequest(p))
+	}
+	// A server whose clock is wrong issues itself a certificate for that time, and replaces it when the clock is right.
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return runapi.Outage(false, "%v; check the clocks of this machine and the server, or renew the certificate", err).Failure
 	}
 	switch lost, ok := errors.AsType[*client.ConnectionError](err); {
 	case errors.As(err, new(*tls.CertificateVerificationError)):

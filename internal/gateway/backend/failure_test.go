@@ -1,0 +1,23 @@
+package backend
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+)
+
+func TestFailure_ofACertificateIsTemporaryOnlyIfItsDatesAreWrong(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[error]runapi.Kind{
+		x509.CertificateInvalidError{Reason: x509.Expired}:           runapi.Unreachable,
+		x509.CertificateInvalidError{Reason: x509.IncompatibleUsage}: runapi.Denied,
+		x509.UnknownAuthorityError{}:                                 runapi.Denied,
+	} {
+		got := new(try).failureOf(&tls.CertificateVerificationError{Err: cause})
+		if got.Kind != want || got.IsTemporary != (want == runapi.Unreachable) || got.MayHaveActed {
+			t.Errorf("%v: got %+v, want the kind %v", cause, got, want)
+		}
+	}
+}
