@@ -146,7 +146,7 @@ func (r *reserver) isActive() bool { return r.consumer.isOpen() && r.consumer.re
 func (r *reserver) run() {
 	defer r.stop()
 	r.consumer.fetchCancels(r.ctx)
-	if r.hasOtherManager() {
+	if r.mayHaveOtherManager() {
 		r.stop()
 	}
 	for checked := 0; r.awaitDemand(); {
@@ -165,9 +165,10 @@ func (r *reserver) run() {
 	}
 }
 
-// hasOtherManager reports whether the actor is on another node that can take its runs. The dispatcher may not know that
-// yet, if that node has just started. A run that this node took for it would lack its defaults and its lease.
-func (r *reserver) hasOtherManager() bool {
+// mayHaveOtherManager reports whether the actor is on another node that can take its runs, or that does not answer.
+// The dispatcher may not know that yet, if that node has just started. A run that this node took for it would lack
+// its defaults and its lease. The next offer repeats the question.
+func (r *reserver) mayHaveOtherManager() bool {
 	own, node := r.consumer.node, r.actor.ID().Node
 	if node == own.ID().Node {
 		return false
@@ -175,7 +176,8 @@ func (r *reserver) hasOtherManager() bool {
 	ctx, stop := context.WithTimeout(r.ctx, offerLasts)
 	defer stop()
 	_, err := runs.HasRun.Call(ctx, own.Service(node, runs.Service), identity.UUID{})
-	return err == nil
+	isSilent := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, cluster.ErrUnreachable) || errors.As(err, new(*cluster.LinkLost))
+	return err == nil || isSilent || errors.Is(err, cluster.ErrBusy)
 }
 
 // awaitDemand waits until the dispatcher offers more queued runs than workers are reserved, and both the actor and the
