@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -219,15 +220,20 @@ func TestPacing_retryOfAdvisoriesDoesNotHoldUpClose(t *testing.T) {
 		turns := make(chan struct{}, 1)
 		turns <- struct{}{}
 		defer close(turns)
-		r := w.registrarOf(RegistrarConfig{Disconnects: func(func(string)) (func(), error) {
+		r, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: w.attach(), Disconnects: func(func(string)) (func(), error) {
 			<-turns
 			return nil, context.DeadlineExceeded
 		}})
+		if err != nil {
+			w.Fatal(err)
+		}
 		wait(2 * minAdvisoryRetry)
 		ctx, stop := context.WithTimeout(w.Context(), time.Second)
 		defer stop()
 		began := time.Now()
-		_ = r.Close(ctx)
+		if err := r.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			w.Errorf("Close = %v, want the error of its context", err)
+		}
 		if got := time.Since(began); got != time.Second {
 			w.Errorf("Close has waited for %v, want the second of its context", got)
 		}

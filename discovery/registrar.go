@@ -472,12 +472,23 @@ func (r *Registrar) Close(ctx context.Context) error {
 		r.history.close()
 		// This is last, because an attempt cannot be interrupted and may take seconds.
 		if r.retried != nil {
-			select {
-			case <-r.retried:
-				r.retrying.Wait()
-			case <-ctx.Done():
-			}
+			r.closeErr = errors.Join(r.closeErr, r.awaitRetries(ctx))
 		}
 	})
 	return r.closeErr
+}
+
+// awaitRetries waits for the goroutine that repeats the request for advisories.
+func (r *Registrar) awaitRetries(ctx context.Context) error {
+	select {
+	case <-r.retried:
+	case <-ctx.Done():
+	}
+	select { // If both have ended, nothing has failed.
+	case <-r.retried:
+		r.retrying.Wait()
+		return nil
+	default:
+		return fmt.Errorf("close registrar: wait for the request for advisories: %w", ctx.Err())
+	}
 }
