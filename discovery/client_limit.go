@@ -1,6 +1,12 @@
 package discovery
 
-import "time"
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/directory"
+)
+
+func init() { directory.MaxActors = maxActorsOf }
 
 // oldRegistrarTTL is how long a registrar's lower limit applies after its last acknowledgment. One that lags sends none.
 const oldRegistrarTTL = time.Minute
@@ -27,9 +33,9 @@ func (l *actorLimit) get() int {
 	return oldMaxEntries
 }
 
-// MaxActors returns how many actors this node may register. The limit is lower until a registrar has answered, and
-// while one of an earlier release does.
-func (c *Client) MaxActors() int {
+// maxActorsOf implements [directory.MaxActors].
+func maxActorsOf(client any) int {
+	c := client.(*Client)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.limit.get()

@@ -127,8 +127,8 @@ func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 		if err := n.Register(w.Context(), eve, nil); !errors.Is(err, fault.ErrMisuse) {
 			w.Errorf("Register under another name = %v, want %v", err, fault.ErrMisuse)
 		}
-		if got := n.MaxActors(); got != maxEntries {
-			w.Errorf("MaxActors() = %d, want %d", got, maxEntries)
+		if got := maxActorsOf(n.Client); got != maxEntries {
+			w.Errorf("the limit is %d, want %d", got, maxEntries)
 		}
 		n.mu.Lock()
 		n.limit.record(time.Now(), false)
