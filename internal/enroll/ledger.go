@@ -78,7 +78,8 @@ func (l *Ledger) check() error {
 	return checkMachines(l.Machines)
 }
 
-// merge returns all that l or other has (E4), except for tokens and machines that expired long before now.
+// merge returns all that l or other has (E4), except for machines that expired long before now, and tokens that
+// expired long before the newest one was made.
 func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 	tokens := make(map[string]Token)
 	all := slices.Concat(l.Tokens, other.Tokens)

@@ -1,7 +1,6 @@
 package enroll
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // join lets a machine join.
@@ -47,9 +45,27 @@ func (f *fixture) addServer(name string) *fixture {
 	return other
 }
 
-func hasCode(err error, code string) bool {
-	p, ok := errors.AsType[*webcore.Problem](err)
-	return ok && p.Code == code
+func TestMember_believesAnyServerThatKnowsItsKey(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	// The first server has not heard of this one, and so does not tell it of the machine.
+	behind := newServer(t, "b", must(f.client.Enroll(t.Context(), JoinServer, f.mint(JoinServer))))
+	m := must(f.join(f.mint(Join), Applicant{Name: "m"}))
+	knowing, unaware := m.Servers[0], must(behind.client.Info(t.Context())).Servers[0]
+	away := Server{Name: "c", Host: "localhost"} // Nothing listens on port 0.
+	for _, test := range []struct {
+		servers []Server
+		isKnown bool
+	}{
+		{[]Server{away, unaware, knowing}, true},
+		{[]Server{away, unaware}, false},
+	} {
+		m.Servers, m.Route = test.servers, Route{}
+		err := m.Move(t.Context(), []string{behind.client.Addr})
+		if (err == nil) != test.isKnown || m.Standing().IsUnknown == test.isKnown {
+			t.Errorf("with %d servers: got %v and %+v, want a known key: %t", len(test.servers), err, m.Standing(), test.isKnown)
+		}
+	}
 }
 
 func TestEnroll_E10_givesEachMachineItsOwnKey(t *testing.T) {

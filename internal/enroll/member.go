@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/tunnel"
+	"github.com/tandem-actors/tandem/internal/base/webcore"
 )
 
 // A Member is what a machine that has joined remembers of its cluster.
@@ -145,12 +146,17 @@ func (m *Member) Tunnels() (all []tunnel.Route) {
 }
 
 // Move makes the server at the first of addrs that answers the one that the user has named, if it belongs to the cluster.
+// If that server refuses a key that another server knows, the machine keeps the server that it has.
 func (m *Member) Move(ctx context.Context, addrs []string) error {
 	c, err := Choose(ctx, Clients(addrs, m.Pin))
 	if err != nil {
 		return err
 	}
-	if err := m.moveTo(ctx, c); err != nil {
+	err = m.moveTo(ctx, c)
+	if hasCode(err, CodeUnknown) && m.Refresh(ctx) == nil && !m.standing.IsUnknown {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	return m.Refresh(ctx)
@@ -188,22 +194,41 @@ func (m *Member) moveTo(ctx context.Context, c Client) error {
 	return m.save(info.Servers, route)
 }
 
-// Refresh learns of new servers, and of the standing of the machine's key, from the first server that answers. Otherwise it
-// returns the error of the first.
+// Refresh learns of new servers, and of the standing of the machine's key, from the first server that knows the key, or
+// else from the first that answers. If none answers, it returns the error of the first.
 func (m *Member) Refresh(ctx context.Context) (first error) {
 	password, err := m.password()
 	if err != nil {
 		return err
 	}
+	var servers []Server
+	hasAnswer := false
 	for i, s := range m.Servers {
 		info, err := m.clientOf(i).standing(ctx, password)
-		if err == nil {
-			m.standing = info.Standing
-			return m.save(mergeServers(m.Servers[0], s, info.Servers), m.Route)
+		if err != nil {
+			first = cmp.Or(first, err)
+			continue
 		}
-		first = cmp.Or(first, err)
+		// A server lacks a valid key if it was away when the machine joined, or if its disk is full.
+		knowsKey := !info.Standing.IsUnknown && !info.Standing.Removal.IsExpiry() // Release 0.5.0 reports an expiry as a removal.
+		if knowsKey || !hasAnswer {
+			hasAnswer = true
+			m.standing, servers = info.Standing, mergeServers(m.Servers[0], s, info.Servers)
+		}
+		if knowsKey {
+			break
+		}
 	}
-	return first
+	if !hasAnswer {
+		return first
+	}
+	return m.save(servers, m.Route)
+}
+
+// hasCode reports whether err is a problem with that code.
+func hasCode(err error, code string) bool {
+	p, ok := errors.AsType[*webcore.Problem](err)
+	return ok && p.Code == code
 }
 
 // clientOf returns the client for the server with that index.
