@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tandem-actors/tandem/cluster"
 	delay "github.com/tandem-actors/tandem/internal/base/sleep"
 )
@@ -19,6 +21,7 @@ var historyPrefetch = flag.Bool("history.prefetch", false, "also queue bursts of
 const (
 	shortTaskPool = "short-task"
 	burstSize     = 120 // Nodes prefetch only from a backlog that leaves runs for all others.
+	burstRequests = 12  // On a busy machine, one request at a time is too slow to build a backlog.
 )
 
 func (h *history) runPoolBurst(ctx context.Context, prefix string, random *rand.Rand) {
@@ -34,23 +37,29 @@ func (h *history) runGoBurst(ctx context.Context, prefix string, random *rand.Ra
 func (h *history) runBurst(ctx context.Context, prefix string, random *rand.Rand, isGo bool) {
 	due, victim := time.Now().Add(6*time.Second), random.IntN(burstSize)
 	var canceled *historyTask
+	var requests errgroup.Group
+	requests.SetLimit(burstRequests)
 	for i := 0; i < burstSize && ctx.Err() == nil; i++ {
 		task := h.newTask(fmt.Sprintf("%s%d.", prefix, i), "short")
 		task.isGo, task.getsCancel = isGo, i == victim
 		if i%20 == 19 {
 			task.lines = 8
 		}
-		wait := max(time.Until(due), time.Millisecond).Round(time.Millisecond)
-		if isGo {
-			h.queueGo(task, cluster.RunOptions{Delay: wait})
-		} else {
-			h.queueTask(task, shortTaskPool, "X-Tandem-Delay", wait.String())
-		}
-		if task.getsCancel && len(task.accepted) > 0 {
+		if task.getsCancel {
 			canceled = task
 		}
+		requests.Go(func() error {
+			wait := max(time.Until(due), time.Millisecond).Round(time.Millisecond)
+			if isGo {
+				h.queueGo(task, cluster.RunOptions{Delay: wait})
+			} else {
+				h.queueTask(task, shortTaskPool, "X-Tandem-Delay", wait.String())
+			}
+			return nil
+		})
 	}
-	if delay.For(ctx, time.Until(due)) == nil && canceled != nil {
+	_ = requests.Wait() // The tasks record their errors.
+	if delay.For(ctx, time.Until(due)) == nil && canceled != nil && len(canceled.accepted) > 0 {
 		h.maybeCancel(ctx, canceled, random, canceled.accepted[0].run)
 	}
 }
