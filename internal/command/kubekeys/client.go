@@ -57,7 +57,7 @@ func (c *client) do(ctx context.Context, method, group, resource string, body []
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close()
+	defer resp.Body.Close() //nolint:errcheck // It is only read.
 	answer := json.NewDecoder(io.LimitReader(resp.Body, 8<<20))
 	if resp.StatusCode < http.StatusMultipleChoices {
 		return answer.Decode(result)
