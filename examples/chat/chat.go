@@ -48,6 +48,8 @@ func listen(ctx context.Context, node *cluster.Node, name string, show func(text
 			show(fmt.Sprintf("* you have missed %d lines", gap.Missed))
 		case isGap: // A node was lost or cut off, so the count is unknown.
 			show("* you may have missed lines")
+		case errors.Is(err, cluster.ErrMoved):
+			return errors.New("this server is stopping; connect to another")
 		case err != nil:
 			return err
 		default:

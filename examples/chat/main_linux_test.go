@@ -154,7 +154,8 @@ func (k *talk) check(t *testing.T, f copies.Fault, all *gaps) {
 			testkit.Eventually(t, who+" has the last line", func() bool { return int(r.last.Load()) == len(k.results)-1 })
 			left = append(left, r)
 		} else if f.Signal == syscall.SIGTERM {
-			testkit.Eventually(t, who+" gets a goodbye", func() bool { return strings.Contains(r.shown.String(), "* goodbye") })
+			const goodbye = "* goodbye: this server is stopping"
+			testkit.Eventually(t, who+" gets a goodbye", func() bool { return strings.Contains(r.shown.String(), goodbye) })
 		}
 		if err := r.check(k.results, f.IsCrash, all); err != nil {
 			t.Fatalf("%s: %v", who, err)
