@@ -79,7 +79,7 @@ func TestMistakes_withoutACluster(t *testing.T) {
 	newLoneTandem(t, "").withHome().expectMistakes([]mistake{
 		{"exec echo", 5, `no cluster answers on this machine \S+\n.*td local.*td login`},
 		{"ps", 5, `no cluster answers.*td local`},
-		{"nodes", 5, `td local.*td login`},
+		{"nodes", 5, `td local.*td login.*td token login NAME`},
 		{"explain 3f2a91c4", 5, `td local.*td login`},
 		{"start --pool a=cat", 5, `no cluster is named.*td local`},
 		{"start app.py", 5, `no cluster is named.*td local`},

@@ -277,5 +277,7 @@ func hintAtMissingCluster(cmd *cobra.Command, err error) error {
 	if hasNoLogin() {
 		return cli.Errorf(cli.Unreachable, hintCalls, "%w", err)
 	}
-	return cli.Errorf(cli.Unreachable, "no cluster is named or saved; start one with: tandem local; or save one with: tandem login", "%w", err)
+	const hint = "no cluster is named or saved; start one with: tandem local; or save one with: tandem login; " +
+		"a server prints the token with: tandem token login NAME"
+	return cli.Errorf(cli.Unreachable, hint, "%w", err)
 }
