@@ -17,7 +17,7 @@ import (
 )
 
 // onHold is the reason of a queued run that waits for an operator.
-const onHold = "on hold: the history was restored from a backup or has lost a part, so it may have run; release it with: tandem queue release"
+const onHold = "on hold: the history may have missed changes in a restore or a recovery, so it may have run; release it with: tandem queue release"
 
 // serveQueue starts the dispatcher of the queue.
 func (h *History) serveQueue() error {
