@@ -28,7 +28,7 @@ failed half way.
 Runs that were canceled, replaced, or lost while they may have worked need --also. A run that
 only the drain of its node has canceled is repeated without it.
 
-The values of variables and the input of a run are never kept. Give the variables again with
+An ended run keeps neither its input nor the values of its variables. Give the values again with
 --env. A run that cannot be repeated as it was is skipped and named, and the exit code is 1.
 
 ` + labelHelp,

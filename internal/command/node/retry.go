@@ -20,7 +20,7 @@ func retryRunCommand() *cobra.Command {
 new run names the old one, which keeps its end. A second retry of the same ID prints the
 same new run. The last eight digits of ID are enough.
 
-The values of variables and the input of a run are never kept. Give the variables again with
+An ended run keeps neither its input nor the values of its variables. Give the values again with
 --env. "tandem batch retry" repeats all failed runs of a batch, and "tandem exec --retries"
 retries without a command.`,
 		Example: `  tandem retry 3f2a91c4

@@ -37,7 +37,7 @@ var Optional = []string{AlsoLost, AlsoCanceled, AlsoReplaced}
 // A Retry says how to queue the failed runs of a batch again.
 type Retry struct {
 	Also      []string          `json:"also,omitempty" enum:"lost,canceled,replaced" doc:"Also repeat runs that were lost and may have begun, that were canceled, or that a newer run of their group has replaced."`
-	Env       map[string]string `json:"env,omitempty" doc:"The values of variables, which are never kept. A run gets those that it had."`
+	Env       map[string]string `json:"env,omitempty" doc:"The values of variables, which an ended run does not keep. A run gets those that it had."`
 	EnvBase64 map[string][]byte `json:"env_base64,omitempty" doc:"More of them, for values that are not UTF-8."`
 	NoInput   bool              `json:"no_input,omitempty" doc:"Repeat runs that had input, or may have had some, with an empty input."`
 	DryRun    bool              `json:"dry_run,omitempty" doc:"Only say what would be queued."`
