@@ -13,7 +13,9 @@ func TestManual_secondSyncKeepsTheKeys(t *testing.T) {
 		if t.Failed() {
 			t.Log(r.describe())
 		}
-		run(t, "kubectl", "delete", "namespace", r.namespace)
+		// Kubernetes keeps the namespace for half of its pods' grace period, even if they end at once.
+		run(t, "kubectl", "delete", "namespace", r.namespace, "--wait=false")
+		r.kubectl(t, "wait", "--for=delete", "pods", "--all", "--timeout="+waitTimeout.String())
 	})
 	run(t, "kubectl", "label", "namespace", r.namespace, "pod-security.kubernetes.io/enforce=restricted")
 	u := r.newReader(t)
