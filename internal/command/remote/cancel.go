@@ -90,13 +90,13 @@ func (c viaGateway) CancelID(ctx context.Context, id string, why gateway.Why) (r
 	case errors.Is(err, context.DeadlineExceeded) && !c.gw.IsInProcess(): // A gateway answers only when the work has ended.
 		err = cli.Errorf(cli.Timeout, hintKill, "%s has not ended yet, or the gateway does not answer", id)
 	default:
-		err = explainCancelID(id, why.Tree, err)
+		err = c.explainCancelID(id, why.Tree, err)
 	}
 	return runs.Stopped{}, err
 }
 
 // explainCancelID gives the error of a cancel of id an exit code and a hint.
-func explainCancelID(id string, isTree bool, err error) error {
+func (c viaGateway) explainCancelID(id string, isTree bool, err error) error {
 	isWrongKind := hasCode(err, job.CodeArgument) || job.CodeOf(err, identity.ActorID{}) == job.CodeArgument
 	switch {
 	case isTree && isWrongKind: // A batch or an actor has no tree.
@@ -104,7 +104,11 @@ func explainCancelID(id string, isTree bool, err error) error {
 	case errors.As(err, new(gateway.FoundError)), errors.As(err, new(*journal.AmbiguousError)):
 		return ExplainRun(err)
 	case GatewayCode(err) == cli.NotFound, errors.Is(err, cluster.ErrNotFound):
-		return cli.Errorf(cli.NotFound, "see how it ended with: tandem explain "+id+"; or what runs with: tandem ps", "%w", classifiedError{err, ErrNoMatch})
+		hint := "see how it ended with: tandem explain " + id + "; or what runs with: tandem ps"
+		if !c.gw.IsInProcess() { // A gateway does not tell a token about work that it may not cancel.
+			hint = "if the work is another owner's, your token needs the scope cancel; otherwise " + hint
+		}
+		return cli.Errorf(cli.NotFound, hint, "%w", classifiedError{err, ErrNoMatch})
 	case errors.Is(err, cluster.ErrUnreachable):
 		return cli.Errorf(cli.Unreachable, hintNodes, "%w", err)
 	}

@@ -1,12 +1,16 @@
 package remote
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 )
 
@@ -28,5 +32,23 @@ func TestPost_sendsNoInputTwice(t *testing.T) {
 	defer gw.Close()
 	if err := (viaGateway{gw}).post(t.Context(), "id", false, client.Messages{Data: []byte("1\n2\n")}); err == nil || requests.Load() != 1 {
 		t.Errorf("post = %v after %d requests, want a failure after one", err, requests.Load())
+	}
+}
+
+func TestCancelID_saysThatTheWorkMayBeAnotherOwners(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusNotFound)
+		fmt.Fprint(w, `{"status": 404, "code": "not-found"}`)
+	}))
+	defer server.Close()
+	gw, err := client.New(server.URL, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer gw.Close()
+	_, err = Through(gw).CancelID(t.Context(), "3f2a91c4", gateway.Why{})
+	if failure, ok := errors.AsType[*cli.Error](err); !ok || !strings.Contains(failure.Hint, "scope cancel") {
+		t.Errorf("got %#v, want a hint at the scope", err)
 	}
 }
