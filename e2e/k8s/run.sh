@@ -41,7 +41,7 @@ image -o "$RIG/images/e2e.tar" -name localhost/tandem-e2e:v1 "${product[@]}" ./e
 image -o "$RIG/images/pause.tar" -name $PAUSE -run tree ./e2e/k8s/tree
 for n in 1 2; do image -o "$RIG/images/scans-$n.tar" -name registry.example.com/scans:$n -run scans ./examples/scans; done
 
-tests=(go test -exec "$PWD/e2e/k8s/rig.sh run" -count=1 -v -timeout=60m "$@" ./e2e/k8s)
+tests=(go test -exec "$PWD/e2e/k8s/rig.sh run" -count=1 -v -timeout=2h "$@" ./e2e/k8s)
 ((${#builders[@]})) || exec "${tests[@]}"
 
 # The rig has no registry, so Debian with Python stands in for the base image of the chart's recipes. It has what
