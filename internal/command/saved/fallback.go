@@ -278,6 +278,6 @@ func hintAtMissingCluster(cmd *cobra.Command, err error) error {
 		return cli.Errorf(cli.Unreachable, hintCalls, "%w", err)
 	}
 	const hint = "no cluster is named or saved; start one with: tandem local; or save one with: tandem login; " +
-		"a server prints the token with: tandem token login NAME"
+		"for a login token, run on a server: tandem token login NAME"
 	return cli.Errorf(cli.Unreachable, hint, "%w", err)
 }
