@@ -40,7 +40,7 @@ export interface Batch extends Selection {
   paused: boolean;
   /** How many of its runs may work at once, if there is a limit. */
   at_once?: number;
-  /** How many queued runs are on hold, because they were restored from a backup. */
+  /** How many queued runs are on hold, because they may have run already. */
   held?: number;
   /** Why runs may be missing, or why paused, at_once and held may be wrong. */
   doubt?: string;

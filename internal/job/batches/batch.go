@@ -73,7 +73,7 @@ type Batch struct {
 
 	Paused bool `json:"paused" cbor:"-" doc:"Whether its queued runs are kept from beginning."`
 	AtOnce int  `json:"at_once,omitempty" cbor:"-" doc:"How many of its queued runs may work at once, if there is a limit."`
-	Held   int  `json:"held,omitempty" cbor:"-" doc:"How many queued runs are on hold, because they were restored from a backup."`
+	Held   int  `json:"held,omitempty" cbor:"-" doc:"How many queued runs are on hold, because they may have run already."`
 }
 
 // Lack says how many jobs of b are missing.

@@ -17,7 +17,7 @@ import (
 )
 
 // onHold is the reason of a queued run that waits for an operator.
-const onHold = "on hold: the history may have missed changes in a restore or a recovery, so it may have run; release it with: tandem queue release"
+const onHold = "on hold: the history may lack changes, as after a restore or a recovery, so this run may have run; release it with: tandem queue release"
 
 // serveQueue starts the dispatcher of the queue.
 func (h *History) serveQueue() error {

@@ -247,7 +247,7 @@ class Batch:
     at_once: int
     """How many of its runs may work at once, or 0 for any number."""
     held: int
-    """How many queued runs are on hold, because they were restored from a backup."""
+    """How many queued runs are on hold, because they may have run already."""
     doubt: str
     """Why runs may be missing, or why paused, at_once and held may be wrong."""
     link: str = field(default="", compare=False)
