@@ -26,7 +26,8 @@ func goEnv(t *testing.T) []string {
 		t.Fatalf("go env: %v", err)
 	}
 	v := strings.Split(string(out), "\n")
-	return []string{"GOCACHE=" + v[0], "GOMODCACHE=" + v[1], "GOFLAGS=-vet=off " + v[2], "CGO_ENABLED=" + v[3], "GOPROXY=off", "GOSUMDB=off"}
+	flags := "-vet=off -ldflags=-w " + v[2] // Linking is much faster without the data for debuggers.
+	return []string{"GOCACHE=" + v[0], "GOMODCACHE=" + v[1], "GOFLAGS=" + flags, "CGO_ENABLED=" + v[3], "GOPROXY=off", "GOSUMDB=off"}
 }
 
 var isFailedDownload = regexp.MustCompile(`GOPROXY=off|Get "http|reading http`).Match
