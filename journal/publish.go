@@ -61,7 +61,7 @@ type Node struct {
 	unflushed atomic.Int64       // Bytes that may not have reached the broker.
 	polled    chan struct{}      // Signals that a collector has polled for that number.
 
-	outbox    *outbox.Box[any]       // The letters that no registrar has confirmed yet.
+	outbox    *outbox.Box            // The letters that no registrar has confirmed yet.
 	greeting  atomic.Bool            // Registrars have not been told yet that the node keeps runs.
 	takes     atomic.Bool            // The keeper takes runs from the queue of the registrars.
 	unheard   atomic.Bool            // The last report was not confirmed in time.
@@ -71,7 +71,7 @@ type Node struct {
 	transfers lag.Meter
 	listing   listing
 
-	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
+	calls     callBox                                     // The failed calls that no registrar has yet.
 	isPrivate atomic.Pointer[func(identity.ActorID) bool] // See [work.AddPrivate].
 	callers   func(actor string) *calls.Counts            // See [calls.Serve]. It may be nil.
 
@@ -89,7 +89,7 @@ type Node struct {
 func NewNode(id identity.NodeID) *Node {
 	return &Node{
 		id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1),
-		outbox: outbox.New[any](maxOutbox), calls: fairbox.New[*RunRecord](maxCallBytes),
+		outbox: outbox.New(maxOutbox), calls: fairbox.New[*RunRecord](maxCallBytes),
 	}
 }
 

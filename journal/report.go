@@ -21,7 +21,7 @@ const (
 )
 
 // A letter has a *RunRecord, a *Run that is over, or a *Claim that was released.
-type letter = outbox.Letter[any]
+type letter = outbox.Letter
 
 // Report gives the registrars the record of a run. The keeper of the run calls it whenever the state changes, each time
 // with all that it knows. Report does not wait. The node repeats the record until a registrar has stored it, so the

@@ -10,35 +10,35 @@ import (
 )
 
 // A Letter is a value that waits for its confirmation.
-type Letter[T any] struct {
+type Letter struct {
 	ID      identity.UUID
 	Version int // A letter replaces one with the same ID, unless that has a higher version.
 	Size    int // In bytes.
-	Value   T
+	Value   any
 }
 
 // A Box holds letters, up to a size. Beyond that it drops the oldest. It is safe for concurrent use.
-type Box[T any] struct {
+type Box struct {
 	limit int
 	wake  chan struct{}
 
 	mu      sync.Mutex // Guards what follows.
-	letters *list.List // Of *Letter[T], the oldest first.
+	letters *list.List // Of *Letter, the oldest first.
 	byID    map[identity.UUID]*list.Element
 	size    int
 	emptied chan struct{} // Closed when the last letter is confirmed. Nil while nobody waits for that.
 }
 
 // New returns an empty box for limit bytes.
-func New[T any](limit int) *Box[T] {
-	return &Box[T]{limit: limit, wake: make(chan struct{}, 1), letters: list.New(), byID: make(map[identity.UUID]*list.Element)}
+func New(limit int) *Box {
+	return &Box{limit: limit, wake: make(chan struct{}, 1), letters: list.New(), byID: make(map[identity.UUID]*list.Element)}
 }
 
 // Woken returns the channel on which the sender waits for letters.
-func (b *Box[T]) Woken() <-chan struct{} { return b.wake }
+func (b *Box) Woken() <-chan struct{} { return b.wake }
 
 // Wake wakes the sender.
-func (b *Box[T]) Wake() {
+func (b *Box) Wake() {
 	select {
 	case b.wake <- struct{}{}:
 	default:
@@ -46,11 +46,11 @@ func (b *Box[T]) Wake() {
 }
 
 // Add adds l, and wakes the sender.
-func (b *Box[T]) Add(l *Letter[T]) {
+func (b *Box) Add(l *Letter) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if old := b.byID[l.ID]; old != nil {
-		if old.Value.(*Letter[T]).Version > l.Version {
+		if old.Value.(*Letter).Version > l.Version {
 			return
 		}
 		b.remove(old)
@@ -63,18 +63,18 @@ func (b *Box[T]) Add(l *Letter[T]) {
 }
 
 // remove drops a letter. b.mu is held.
-func (b *Box[T]) remove(e *list.Element) {
-	l := b.letters.Remove(e).(*Letter[T])
+func (b *Box) remove(e *list.Element) {
+	l := b.letters.Remove(e).(*Letter)
 	delete(b.byID, l.ID)
 	b.size -= l.Size
 }
 
 // Next returns the oldest letters: at most n, and size bytes unless the first has more. They stay in the box.
-func (b *Box[T]) Next(n, size int) (letters []*Letter[T]) {
+func (b *Box) Next(n, size int) (letters []*Letter) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for e := b.letters.Front(); e != nil && len(letters) < n; e = e.Next() {
-		l := e.Value.(*Letter[T])
+		l := e.Value.(*Letter)
 		if size -= l.Size; size < 0 && len(letters) > 0 {
 			break
 		}
@@ -84,7 +84,7 @@ func (b *Box[T]) Next(n, size int) (letters []*Letter[T]) {
 }
 
 // Confirm drops letters, but not those that have replaced them meanwhile.
-func (b *Box[T]) Confirm(letters []*Letter[T]) {
+func (b *Box) Confirm(letters []*Letter) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, l := range letters {
@@ -99,17 +99,17 @@ func (b *Box[T]) Confirm(letters []*Letter[T]) {
 }
 
 // Get returns the letter with that id, or nil.
-func (b *Box[T]) Get(id identity.UUID) *Letter[T] {
+func (b *Box) Get(id identity.UUID) *Letter {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if e := b.byID[id]; e != nil {
-		return e.Value.(*Letter[T])
+		return e.Value.(*Letter)
 	}
 	return nil
 }
 
 // Await waits until the box is empty and returns zero, or until ctx is done and returns how many letters are left.
-func (b *Box[T]) Await(ctx context.Context) (left int) {
+func (b *Box) Await(ctx context.Context) (left int) {
 	b.mu.Lock()
 	if len(b.byID) == 0 {
 		b.mu.Unlock()

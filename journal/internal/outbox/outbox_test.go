@@ -8,13 +8,13 @@ import (
 )
 
 func TestBox_keepsTheLatestUntilItIsConfirmed(t *testing.T) {
-	b := New[string](3)
+	b := New(3)
 	add := func(id byte, version int, value string) {
-		b.Add(&Letter[string]{ID: identity.UUID{id}, Version: version, Size: 1, Value: value})
+		b.Add(&Letter{ID: identity.UUID{id}, Version: version, Size: 1, Value: value})
 	}
 	want := func(values ...string) {
 		t.Helper()
-		if got := b.Next(10, 10); !slices.EqualFunc(got, values, func(l *Letter[string], v string) bool { return l.Value == v }) {
+		if got := b.Next(10, 10); !slices.EqualFunc(got, values, func(l *Letter, v string) bool { return l.Value == v }) {
 			t.Errorf("%d letters wait, want %q", len(got), values)
 		}
 	}
