@@ -233,6 +233,11 @@ func (r atActor) withBackpressure() *cluster.Portal {
 	return r.portal.WithBuffer(cluster.Buffer{Size: r.work.Window, Overrun: cluster.OverrunBlocks})
 }
 
+type (
+	taskStream    = cluster.Parent[value.Data, value.Undecoded, value.Undecoded]
+	programStream = cluster.Parent[[]byte, Output, Exit]
+)
+
 func (r *runner) serveTask(ctx, reading context.Context, task *taskStream, first value.Undecoded) error {
 	return r.serve(ctx, reading, &Stream{Spec: r.end.Spec, First: first, task: task})
 }

@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"unicode/utf8"
 
@@ -9,18 +10,22 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/value"
 )
 
-type (
-	taskStream    = cluster.Parent[value.Data, value.Undecoded, value.Undecoded]
-	programStream = cluster.Parent[[]byte, Output, Exit]
-)
+// A parentEnd is a [cluster.Parent]. The interface saves each package that uses a [Stream] from compiling that type.
+type parentEnd[Down, Up, Ret any] = interface {
+	Send(ctx context.Context, v Down) error
+	CloseSend(ctx context.Context) error
+	All(ctx context.Context) iter.Seq2[Up, error]
+	Result(ctx context.Context) (Ret, error)
+	State() cluster.State
+}
 
 // A Stream is the client's end of a task or a program that has started. One goroutine may read while others send.
 type Stream struct {
 	Spec  Spec            // What the actor runs. Spec.Program is nil for a task.
 	First value.Undecoded // The first value of a task.
 
-	task    *taskStream
-	program *programStream
+	task    parentEnd[value.Data, value.Undecoded, value.Undecoded]
+	program parentEnd[[]byte, Output, Exit]
 	tail    tail
 }
 
@@ -48,18 +53,18 @@ func (s *Stream) Send(ctx context.Context, in Input) error {
 // the work, of write or of ctx. After an error of ctx, it may be called again.
 func (s *Stream) Receive(ctx context.Context, write func(Message) error) error {
 	if s.task != nil {
-		return receive(ctx, s.task, func(v value.Undecoded) error { return write(Message{Value: v}) })
+		return receive(s.task.All(ctx), func(v value.Undecoded) error { return write(Message{Value: v}) })
 	}
-	return receive(ctx, s.program, func(o Output) error {
+	return receive(s.program.All(ctx), func(o Output) error {
 		// The most recent output is kept for Job.LastOutput.
 		s.tail.add(o)
 		return write(Message{Output: o})
 	})
 }
 
-// receive passes each message of s to write, until the stream ends or either of them fails.
-func receive[Down, Up, Ret any](ctx context.Context, s *cluster.Parent[Down, Up, Ret], write func(Up) error) error {
-	for v, err := range s.All(ctx) {
+// receive passes each message to write, until the messages end or there is an error.
+func receive[Up any](messages iter.Seq2[Up, error], write func(Up) error) error {
+	for v, err := range messages {
 		if err == nil {
 			err = write(v)
 		}

@@ -43,7 +43,7 @@ func (r *runner) watchOutput(ctx context.Context, p *cluster.Portal) (finish fun
 		defer close(opened)
 		_, failure = WatchOutput.Open(watching, node, p.ID().UUID, func(ctx context.Context, s *cluster.Parent[cluster.None, Output, cluster.None], _ cluster.None) error {
 			opened <- s
-			return receive(ctx, s, func(o Output) error { r.work.Logs(o); return nil })
+			return receive(s.All(ctx), func(o Output) error { r.work.Logs(o); return nil })
 		})
 	})
 	// The attempt must not start before the watch is open. s is nil if opening failed.

@@ -65,7 +65,7 @@ func (c *Carrier) Add(callers Callers) {
 func (c *Carrier) Provide(n *cluster.Node, limit func(actor identity.UUID) int) error {
 	c.node = n
 	tellLimit := func(_ context.Context, actor identity.UUID) (int, error) { return limit(actor), nil }
-	return n.Offer(service, askLimit.Serve(tellLimit), fetch.Serve(c.serveFetch), deliver.Serve(c.serveDeliver).WithBuffer(inFlight))
+	return n.Offer(service, askLimit.Serve(tellLimit), c.fetchEndpoint(), c.deliverEndpoint().WithBuffer(inFlight))
 }
 
 // Limit returns the size of the largest argument that an actor fetches. It is 0 if the actor fetches none, or its node
@@ -97,34 +97,39 @@ func (c *Carrier) takeResult(job, actor identity.UUID, v *Value) bool {
 	return slices.ContainsFunc(c.all(), func(callers Callers) bool { return callers.TakeResult(job, actor, v) })
 }
 
-// serveFetch sends the large argument of job to the pool that asks for it: first the size, and then the bytes in
-// pieces. It runs on the node of the job's caller.
-func (c *Carrier) serveFetch(ctx context.Context, s *cluster.Child[int, cluster.None, []byte], job identity.UUID) (none cluster.None, err error) {
-	v, err := c.argument(job, s.Peer().UUID)
-	if err != nil {
-		return none, err
-	}
-	if err := s.Started(ctx, v.size); err != nil {
-		return none, err
-	}
-	return none, v.sendPieces(ctx, s.Send)
+// fetchEndpoint returns the endpoint that sends the large argument of job to the pool that asks for it: first the size,
+// and then the bytes in pieces. It runs on the node of the job's caller.
+func (c *Carrier) fetchEndpoint() cluster.Endpoint {
+	return fetch.Serve(func(ctx context.Context, s *cluster.Child[int, cluster.None, []byte], job identity.UUID) (none cluster.None, err error) {
+		v, err := c.argument(job, s.Peer().UUID)
+		if err != nil {
+			return none, err
+		}
+		if err := s.Started(ctx, v.size); err != nil {
+			return none, err
+		}
+		return none, v.sendPieces(ctx, s.Send)
+	})
 }
 
-// serveDeliver receives a large result from a pool, on the node of the job's caller. Its first reply says whether it
-// accepts the result. It declines an invalid size, or a result that the job a.Caller does not take.
-func (c *Carrier) serveDeliver(ctx context.Context, s *cluster.Child[bool, []byte, cluster.None], a announcement) (none cluster.None, err error) {
-	if a.Size <= 0 || a.Size > c.node.MaxMessage() {
-		return none, s.Started(ctx, false)
-	}
-	v := New(a.Size)
-	if !c.takeResult(a.Caller, s.Peer().UUID, v) {
-		return none, s.Started(ctx, false)
-	}
-	if err := s.Started(ctx, true); err != nil {
-		return none, v.fail(err)
-	}
-	// The pool's worker waits at most MaxWait for a slow client. After that, the rest is buffered in memory.
-	return none, v.collect(ctx, Sender{Wait: MaxWait})
+// deliverEndpoint returns the endpoint that receives a large result from a pool, on the node of the job's caller. Its
+// first reply says whether it accepts the result. It declines an invalid size, or a result that the job a.Caller does
+// not take.
+func (c *Carrier) deliverEndpoint() cluster.Endpoint {
+	return deliver.Serve(func(ctx context.Context, s *cluster.Child[bool, []byte, cluster.None], a announcement) (none cluster.None, err error) {
+		if a.Size <= 0 || a.Size > c.node.MaxMessage() {
+			return none, s.Started(ctx, false)
+		}
+		v := New(a.Size)
+		if !c.takeResult(a.Caller, s.Peer().UUID, v) {
+			return none, s.Started(ctx, false)
+		}
+		if err := s.Started(ctx, true); err != nil {
+			return none, v.fail(err)
+		}
+		// The pool's worker waits at most MaxWait for a slow client. After that, the rest is buffered in memory.
+		return none, v.collect(ctx, Sender{Wait: MaxWait})
+	})
 }
 
 // Fetch gets an argument that was too large to be sent with the call that ctx serves, and passes it to receive while it

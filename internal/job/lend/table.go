@@ -106,7 +106,7 @@ type Table struct {
 func Provide(n *cluster.Node, take func(Loan, Hold)) (*Table, error) {
 	t := &Table{node: n, take: take, changed: make(chan struct{}, 1), byWork: map[identity.UUID][]*Wait{}}
 	list := func(context.Context, cluster.None) ([]*poolView, error) { return describe(t.copyWaits()), nil }
-	if err := errors.Join(n.Offer(waitsService, listWaits.Serve(list)), n.Offer(loansService, borrow.Serve(t.serveLoan))); err != nil {
+	if err := errors.Join(n.Offer(waitsService, listWaits.Serve(list)), n.Offer(loansService, t.loanEndpoint())); err != nil {
 		return nil, err
 	}
 	t.life, t.end = context.WithCancel(context.Background())
@@ -145,14 +145,16 @@ func (t *Table) borrow(ctx context.Context, l Loan, held func()) (hasBegun bool,
 	})
 }
 
-// serveLoan handles another node's request for a loan from a job of this node. It sends a message when a worker is
-// reserved, and returns whether the work started here. A loan lets work run on an extra worker in place of a job that
-// waits for it.
-func (t *Table) serveLoan(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, bool], l Loan) (bool, error) {
-	if err := c.Started(ctx, cluster.None{}); err != nil {
-		return false, err
-	}
-	return t.lend(ctx, l, func() { _ = c.Send(ctx, true) }) // It fails only if the borrower has left.
+// loanEndpoint returns the endpoint that handles another node's request for a loan from a job of this node. It sends a
+// message when a worker is reserved, and returns whether the work started here. A loan lets work run on an extra worker
+// in place of a job that waits for it.
+func (t *Table) loanEndpoint() cluster.Endpoint {
+	return borrow.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, cluster.None, bool], l Loan) (bool, error) {
+		if err := c.Started(ctx, cluster.None{}); err != nil {
+			return false, err
+		}
+		return t.lend(ctx, l, func() { _ = c.Send(ctx, true) }) // It fails only if the borrower has left.
+	})
 }
 
 var errNoLender = errors.New("the job that was to lend its seat waits no longer")

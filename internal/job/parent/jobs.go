@@ -64,7 +64,7 @@ type entry struct {
 // ask for their ancestors.
 func Provide(n *cluster.Node) (*Jobs, error) {
 	j := &Jobs{byID: make(map[identity.UUID]*entry)}
-	return j, errors.Join(n.Offer(service, watch.Serve(j.watch)), n.Offer(lineageService, askLineage.Serve(j.lineage)))
+	return j, errors.Join(n.Offer(service, j.watchEndpoint()), n.Offer(lineageService, askLineage.Serve(j.lineage)))
 }
 
 // Add adds the endpoint that runs in ctx as the job id, until Remove is called. It replaces an earlier job with that
@@ -141,60 +141,63 @@ func (j *Jobs) read(e *entry) entry {
 	return *e
 }
 
-// watch reports whether the job id fails or is canceled. The watcher, usually a gateway, handles a request of the job,
-// and must end that request in either case. The first value sent is the name of the job's caller, or nil if there is no
-// job to watch. It then waits until the job is canceled or ends, or the watcher closes its stream.
+// watchEndpoint returns the endpoint that reports whether the job id fails or is canceled. The watcher, usually a
+// gateway, handles a request of the job, and must end that request in either case. The first value sent is the name of
+// the job's caller, or nil if there is no job to watch. It then waits until the job is canceled or ends, or the watcher
+// closes its stream.
 //
 // The result is the encoded cancel for the request, or nil if the job was not canceled and did not fail. A cancel from
 // further up keeps its wave, the id that links all effects of one cancel.
-func (j *Jobs) watch(ctx context.Context, c *cluster.Child[*string, cluster.None, cluster.None], id identity.UUID) ([]byte, error) {
-	found := j.find(id)
-	if found == nil {
-		return nil, c.Started(ctx, nil)
-	}
-	e := j.read(found)
-	// The job has failed already.
-	if e.cancel != nil {
-		return fault.Marshal(e.cancel, e.cancel.Canceller), c.Started(ctx, &e.owner)
-	}
-	job := e.ctx
-	// The job was canceled and has ended, so nothing is left to watch.
-	if job == nil {
-		return nil, c.Started(ctx, nil)
-	}
-	state, _ := cluster.Current(job)
-	waiting, stop := context.WithCancel(ctx)
-	defer stop()
-	// A request that an already canceled job sends is part of its cleanup, and may run. So only a later cancel ends the
-	// wait.
-	if !isCanceled(job) {
-		defer context.AfterFunc(job, stop)()
-	}
-	if err := c.Started(ctx, &state.Peer.Name); err != nil {
-		return nil, err
-	}
-	// The watcher sends no messages, so this blocks until it closes the stream or waiting is done.
-	for range c.All(waiting) {
-		break
-	}
-	// The job may have failed during the wait.
-	if e = j.read(found); e.cancel != nil {
-		return fault.Marshal(e.cancel, state.Me), nil
-	}
-	if !isCanceled(job) {
-		return nil, nil
-	}
-	cause := context.Cause(job)
-	// Hop counts the steps that a cancel has traveled. Span links it to its trace, and Kill says that the work gets no
-	// time to clean up.
-	passed := &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
-	if up, ok := errors.AsType[*cluster.Canceled](cause); ok {
-		passed.Wave = up.Wave
-		passed.Hop = up.Hop + 1
-		passed.Span = up.Span
-		passed.Kill = up.Kill
-	}
-	return fault.Marshal(passed, state.Me), nil
+func (j *Jobs) watchEndpoint() cluster.Endpoint {
+	return watch.Serve(func(ctx context.Context, c *cluster.Child[*string, cluster.None, cluster.None], id identity.UUID) ([]byte, error) {
+		found := j.find(id)
+		if found == nil {
+			return nil, c.Started(ctx, nil)
+		}
+		e := j.read(found)
+		// The job has failed already.
+		if e.cancel != nil {
+			return fault.Marshal(e.cancel, e.cancel.Canceller), c.Started(ctx, &e.owner)
+		}
+		job := e.ctx
+		// The job was canceled and has ended, so nothing is left to watch.
+		if job == nil {
+			return nil, c.Started(ctx, nil)
+		}
+		state, _ := cluster.Current(job)
+		waiting, stop := context.WithCancel(ctx)
+		defer stop()
+		// A request that an already canceled job sends is part of its cleanup, and may run. So only a later cancel ends the
+		// wait.
+		if !isCanceled(job) {
+			defer context.AfterFunc(job, stop)()
+		}
+		if err := c.Started(ctx, &state.Peer.Name); err != nil {
+			return nil, err
+		}
+		// The watcher sends no messages, so this blocks until it closes the stream or waiting is done.
+		for range c.All(waiting) {
+			break
+		}
+		// The job may have failed during the wait.
+		if e = j.read(found); e.cancel != nil {
+			return fault.Marshal(e.cancel, state.Me), nil
+		}
+		if !isCanceled(job) {
+			return nil, nil
+		}
+		cause := context.Cause(job)
+		// Hop counts the steps that a cancel has traveled. Span links it to its trace, and Kill says that the work gets no
+		// time to clean up.
+		passed := &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
+		if up, ok := errors.AsType[*cluster.Canceled](cause); ok {
+			passed.Wave = up.Wave
+			passed.Hop = up.Hop + 1
+			passed.Span = up.Span
+			passed.Kill = up.Kill
+		}
+		return fault.Marshal(passed, state.Me), nil
+	})
 }
 
 // isCanceled reports whether the job that runs in ctx was canceled.

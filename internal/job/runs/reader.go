@@ -135,7 +135,7 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 		if err = cmp.Or(context.Cause(ctx), checkSame(&run, &now)); err == nil {
 			err = r.Attached(a.Client().confirmEnd(ctx, now))
 		}
-		pass := func(ctx context.Context) (Update, error) { return r.pass(ctx, s, a.Room) }
+		pass := func(ctx context.Context) (Update, error) { return passUpdates(ctx, s, &r, a.Room) }
 		for err == nil {
 			// pass returns at the last message, or at an announcement, whose Offer is the size of the next message.
 			// Meanwhile, withIdle calls r.Idle at regular intervals.
@@ -195,9 +195,10 @@ func withIdle[T any](ctx context.Context, r *Reader, wait func(context.Context) 
 	}
 }
 
-// pass gives the messages of s to the functions of r, up to the last one or an announcement. It fails if ctx is done or
-// a function fails. It flushes only when no more messages wait, so that a burst takes few writes.
-func (r *Reader) pass(ctx context.Context, s *attached, room Room) (Update, error) {
+// passUpdates gives the messages of s to the functions of r, up to the last one or an announcement. It fails if ctx is
+// done or a function fails. It flushes only when no more messages wait, so that a burst takes few writes. As a method,
+// it would make each package that uses a [Reader] compile the type of s.
+func passUpdates(ctx context.Context, s *attached, r *Reader, room Room) (Update, error) {
 	for next, err := range s.All(ctx) {
 		if err == nil && next.End != nil {
 			return next, nil
