@@ -19,7 +19,6 @@ import (
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/gateway/budget"
-	"github.com/tandem-actors/tandem/internal/gateway/mcpserver"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -154,7 +153,7 @@ type Gateway struct {
 	web     *web.Server
 	node    atomic.Pointer[cluster.Node]   // nil before Use and after Drain
 	links   atomic.Pointer[weblink.Finder] // nil before Use
-	mcp     *mcpserver.Server
+	mcp     toolServer
 	relay   upload.Relay
 	spool   upload.Spool
 	jobs    job.Table

@@ -23,8 +23,18 @@ const (
 	smallValues = 256
 )
 
+// A toolServer is an [mcpserver.Server]. The interface saves each package that uses a [Gateway] from compiling the
+// generic types of the MCP library.
+type toolServer interface {
+	SetTools(tools mcptool.Set)
+	IsUsed(ctx context.Context, n *cluster.Node) bool
+	Serve(w http.ResponseWriter, r *http.Request, n *cluster.Node, body mcpserver.Body)
+	Stop()
+	Close()
+}
+
 // newMCP returns the server for MCP clients, with the tools of the settings.
-func (g *Gateway) newMCP() *mcpserver.Server {
+func (g *Gateway) newMCP() toolServer {
 	s := mcpserver.New(mcpserver.Config{
 		Jobs: &g.jobs, Listeners: &g.listens, StopRun: g.stopRunForMCP, Lineage: g.lineageOf,
 		Origin: g.withOrigin, Logger: g.cfg.Logger,
