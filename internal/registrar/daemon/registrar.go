@@ -62,7 +62,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	if cfg.Started != nil {
-		cfg.Started(Votes{r})
+		cfg.Started(r.votes())
 	}
 	if err := cfg.Ready(r.addresses()); err != nil {
 		return fmt.Errorf("announce registrar: %w", err)

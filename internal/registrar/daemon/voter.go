@@ -23,16 +23,21 @@ func (r *registrar) startVoter() (err error) {
 	return err
 }
 
-// Votes tells for which majorities a running registrar counts.
-type Votes struct{ r *registrar }
-
-// OnStore reports whether the registrar has copied the store, or needs no copy.
-func (v Votes) OnStore() bool {
-	return v.r.cfg.Database != nil || !v.r.history.Replication().Of(v.r.cfg.Name).IsJoining
+// Votes tells for which majorities a running registrar counts. It holds functions instead of the registrar, so that
+// packages that use a [Config] do not compile the generic types of the NATS server.
+type Votes struct {
+	// OnStore reports whether the registrar has copied the store, or needs no copy.
+	OnStore func() bool
+	// OnNames reports whether the registrar grants new names, which entities need to start.
+	OnNames func() bool
 }
 
-// OnNames reports whether the registrar grants new names, which entities need to start.
-func (v Votes) OnNames() bool { return !v.r.voter.IsStarting() }
+func (r *registrar) votes() Votes {
+	return Votes{
+		OnStore: func() bool { return r.cfg.Database != nil || !r.history.Replication().Of(r.cfg.Name).IsJoining },
+		OnNames: func() bool { return !r.voter.IsStarting() },
+	}
+}
 
 // othersOf returns the names of the other registrars in s: those that are alive, and those that vanished without
 // announcing it. A member at this registrar's own address, addr, is left out. It is a dead predecessor, which gossip
