@@ -54,10 +54,13 @@ func TestDocs_pathsExist(t *testing.T) {
 	}
 }
 
+// punctuation matches the characters of a heading that its anchor lacks.
+var punctuation = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+
 // anchors returns what links call the headings of a page.
 func anchors(page string) (all []string) {
 	for _, m := range heading.FindAllStringSubmatch(page, -1) {
-		name := regexp.MustCompile(`[^\p{L}\p{N} _-]`).ReplaceAllString(strings.ToLower(m[1]), "")
+		name := punctuation.ReplaceAllString(strings.ToLower(m[1]), "")
 		all = append(all, strings.ReplaceAll(name, " ", "-"))
 	}
 	return all

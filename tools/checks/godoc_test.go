@@ -17,12 +17,7 @@ import (
 // cannot read those that an internal package declares, or that belong to an unexported type behind an alias.
 func TestAPI_methodsAndFieldsCanBeRead(t *testing.T) {
 	t.Parallel()
-	imports := importer.ForCompiler(token.NewFileSet(), "gc", openExportData)
-	for _, dir := range public {
-		pkg, err := imports.Import(module + "/" + dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, pkg := range importPackages(t, public) {
 		for _, name := range pkg.Scope().Names() {
 			typ, ok := pkg.Scope().Lookup(name).(*types.TypeName)
 			if !ok || !typ.Exported() {
@@ -35,15 +30,31 @@ func TestAPI_methodsAndFieldsCanBeRead(t *testing.T) {
 	}
 }
 
-// openExportData compiles a package, and opens the file that describes its types.
-func openExportData(path string) (io.ReadCloser, error) {
-	list := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path)
-	list.Stderr = os.Stderr
-	file, err := list.Output()
-	if err != nil {
-		return nil, fmt.Errorf("compile %s: %w", path, err)
+// importPackages compiles packages of the module, and returns their types by directory.
+func importPackages(t *testing.T, dirs []string) map[string]*types.Package {
+	t.Helper()
+	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-f", "{{.ImportPath}} {{.Export}}")
+	for _, dir := range dirs {
+		list.Args = append(list.Args, module+"/"+dir)
 	}
-	return os.Open(strings.TrimSpace(string(file)))
+	list.Stderr = t.Output()
+	out, err := list.Output()
+	if err != nil {
+		t.Fatalf("compile %s: %v", dirs, err)
+	}
+	files := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		files[path] = file
+	}
+	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
+	packages := map[string]*types.Package{}
+	for _, dir := range dirs {
+		if packages[dir], err = imports.Import(module + "/" + dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return packages
 }
 
 // unreadable describes the parts of an exported type that have no page in the documentation.
