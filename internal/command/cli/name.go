@@ -71,6 +71,9 @@ func (n *naming) rewrite(text string) string {
 	if n != nil && n.program == tandem {
 		return text
 	}
+	if !strings.Contains(text, tandem) { // Most texts name no command, and the pattern is slow.
+		return text
+	}
 	var b strings.Builder
 	done := 0
 	for _, match := range mention().FindAllStringSubmatchIndex(text, -1) {
