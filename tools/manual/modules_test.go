@@ -13,6 +13,12 @@ import (
 	"testing"
 )
 
+// These flags make builds much faster, and do not change what a program does.
+const (
+	withoutSymbols = "-ldflags=-s"
+	collectLess    = "-toolexec=env GOGC=400" // It applies only to the compiler and the linker.
+)
+
 // goEnv lets the go command on the machines work without a network, from the caches of this one.
 func goEnv(t *testing.T) []string {
 	t.Helper()
@@ -26,7 +32,7 @@ func goEnv(t *testing.T) []string {
 		t.Fatalf("go env: %v", err)
 	}
 	v := strings.Split(string(out), "\n")
-	flags := "-vet=off -ldflags=-w " + v[2] // Linking is much faster without the data for debuggers.
+	flags := fmt.Sprintf("-vet=off %s '%s' %s", withoutSymbols, collectLess, v[2])
 	return []string{"GOCACHE=" + v[0], "GOMODCACHE=" + v[1], "GOFLAGS=" + flags, "CGO_ENABLED=" + v[3], "GOPROXY=off", "GOSUMDB=off"}
 }
 

@@ -29,7 +29,7 @@ func TestPages(t *testing.T) {
 	bin := os.Getenv("TANDEM_TEST_BIN")
 	if bin == "" {
 		bin = t.TempDir()
-		if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-w", "-o", bin, "../../cmd/tandem").CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), "go", "build", withoutSymbols, collectLess, "-o", bin, "../../cmd/tandem").CombinedOutput(); err != nil {
 			t.Fatalf("build tandem: %v\n%s", err, out)
 		}
 	}
