@@ -63,7 +63,7 @@ func newStudio(t *testing.T) *studio {
 	}
 	s := &studio{runCluster: newRunCluster(t)}
 	helper, _, _ := run(t, nil, "node", "worker", "helper", "python")
-	s.write("worker.py", helper)
+	testkit.WritePythonModule(t, s.path("worker.py"), helper)
 	s.write("model.py", studioWorker)
 	s.write("pools.yaml", fmt.Sprintf(officePools, s.mark)+"  model: {command: [python3, -B, model.py], dir: ., workers: 2}\n"+
 		fmt.Sprintf("  steps: {command: [sh, -c], protocol: lines, workers: 2, env: {NODE: %q}}\n", filepath.Join(bin, "node")))

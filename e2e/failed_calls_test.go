@@ -45,7 +45,7 @@ func withFailingPools(t *testing.T) (*runCluster, *program) {
 	o := newRunCluster(t)
 	helper, err := os.ReadFile("../worker/worker.py")
 	o.check(err)
-	o.write("worker.py", string(helper))
+	testkit.WritePythonModule(t, o.path("worker.py"), string(helper))
 	o.write("main.py", failingProgram)
 	o.write("pools.yaml", fmt.Sprintf(failingPools, bin))
 	o.write("tools.yaml", "tools: {embed: {description: Embeds., actor: shop, endpoint: embed, input: {properties: {model: {type: string}}}}}")

@@ -69,7 +69,7 @@ func newPrintingCluster(t *testing.T) *runCluster {
 	}
 	o := newRunCluster(t)
 	helper, _ := o.node("worker", "helper", "python")
-	o.write("worker.py", helper)
+	testkit.WritePythonModule(t, o.path("worker.py"), helper)
 	o.write("fit.py", printingWorker)
 	o.write("pools.yaml", printingPools)
 	return o

@@ -70,6 +70,7 @@ func TestMain(m *testing.M) {
 	} else {
 		testkit.Parallel(trialsAtOnce)
 	}
+	testkit.BypassPythonLauncher()
 	code, err := build(m)
 	chromium.Close()
 	if err != nil {

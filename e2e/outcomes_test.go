@@ -53,7 +53,8 @@ func TestOutcomes_onlyFailuresLookLikeFailures(t *testing.T) {
 	defer sink.Close()
 	dir, r := t.TempDir(), serve(t)
 	helper, _, _ := run(t, nil, "node", "worker", "helper", "python")
-	for name, text := range map[string]string{"worker.py": helper, "outcomes.py": outcomesWorker, "node.yaml": outcomesPools} {
+	testkit.WritePythonModule(t, filepath.Join(dir, "worker.py"), helper)
+	for name, text := range map[string]string{"outcomes.py": outcomesWorker, "node.yaml": outcomesPools} {
 		writeSettings(t, filepath.Join(dir, name), text)
 	}
 	env := append(sink.Env(), "TANDEM_CLUSTER="+r.NATS, patientLinks)

@@ -95,7 +95,7 @@ func TestOwner_poolRefusesStrangersAtEveryEntrance(t *testing.T) {
 	}
 	o := newRunCluster(t)
 	helper, _ := o.node("worker", "helper", "python")
-	o.write("worker.py", helper)
+	testkit.WritePythonModule(t, o.path("worker.py"), helper)
 	o.write("who.py", "import worker\ndef run(job, arg): return job.caller\nworker.serve(run)\n")
 	o.write("pools.yaml", `pools:
   countdown: {command: [sh, -c, 'echo $TANDEM_JOB_CALLER'], protocol: lines, allow: [alice]}

@@ -118,10 +118,7 @@ func (c *queueCluster) write(name, text string) {
 // writeWorker writes the program of a pool of functions, and returns the settings of that pool without its size.
 func (c *queueCluster) writeWorker(program string) string {
 	c.Helper()
-	if _, err := exec.LookPath("python3"); err != nil {
-		c.Skip("needs python3")
-	}
-	c.write("worker.py", workerlib.Python)
+	testkit.WritePythonModule(c.T, c.path("worker.py"), workerlib.Python)
 	c.write("program.py", program)
 	return "command: [python3, -S, -B, program.py], dir: ."
 }

@@ -62,7 +62,8 @@ func joinReloading(t *testing.T, nats, settings string, args ...string) *reloadi
 		t.Fatal(err)
 	}
 	r := &reloading{dir: t.TempDir(), registrar: nats}
-	for name, text := range map[string]string{"worker.py": string(helper), "main.py": reloadProgram, "node.yaml": settings} {
+	testkit.WritePythonModule(t, filepath.Join(r.dir, "worker.py"), string(helper))
+	for name, text := range map[string]string{"main.py": reloadProgram, "node.yaml": settings} {
 		writeSettings(t, filepath.Join(r.dir, name), text)
 	}
 	r.program = start(t, nil, "node", append([]string{"run", "--config", filepath.Join(r.dir, "node.yaml"), "--join", nats, "--http", anyPort}, args...)...)

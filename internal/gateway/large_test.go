@@ -91,7 +91,7 @@ func newLargeWorld(t *testing.T, isFar bool, change func(*pool.Config)) *largeWo
 	}
 	var ready atomic.Pointer[pool.Pool]
 	w.must(w.carrier.Provide(w.node, func(identity.UUID) int { return ready.Load().FetchLimit() }))
-	w.must(os.WriteFile(filepath.Join(w.dir, "worker.py"), []byte(worker.Python), 0o600))
+	testkit.WritePythonModule(t, filepath.Join(w.dir, "worker.py"), worker.Python)
 	w.must(os.WriteFile(filepath.Join(w.dir, "main.py"), []byte(largeScript), 0o600))
 	cfg := pool.Config{Command: []string{"python3", "-S", "main.py"}, Dir: w.dir, Workers: 1, Values: w.carrier}
 	cfg.Ladder.Ask = testkit.Timeout

@@ -38,8 +38,12 @@ func TestMain(m *testing.M) {
 	signals := make(chan os.Signal, 1) // The first wait for a signal, as by a pool, starts a goroutine that never ends.
 	signal.Notify(signals, os.Interrupt)
 	signal.Stop(signals)
+	testkit.BypassPythonLauncher()
 	before := runtime.NumGoroutine()
 	testkit.Parallel(8)
+	if flag.Lookup("test.bench").Value.String() == "" {
+		testkit.CollectLess()
+	}
 	code := m.Run()
 	if code == 0 && flag.Lookup("test.fuzz").Value.String()+flag.Lookup("test.bench").Value.String() == "" {
 		for deadline := time.Now().Add(testkit.Timeout); checkLeaks(before) != nil && time.Now().Before(deadline); {

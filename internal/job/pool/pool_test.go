@@ -41,6 +41,7 @@ func TestMain(m *testing.M) {
 		}
 		new(process.Tree).Mark() // The first mark opens a file for good, which must not count as a leak.
 		testkit.Parallel(8)
+		testkit.BypassPythonLauncher()
 		os.Exit(runWithoutLeaks(m))
 	case "outdated":
 		_ = worker.Serve(worker.Func("earlier", func(context.Context, any) (int, error) { return 0, nil }))

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -142,29 +141,18 @@ async def leave_later(job, status):
 worker.serve(resize, info, echo, fail, helper, long, mutter, exit, leave, double, clean, deaf, alerted, types, squares, impatient, later, leave_later)
 `
 
-// interpreter returns the path of Python itself. The python3 in PATH may be the launcher of a version manager, which
-// takes several times as long to start.
-var interpreter = sync.OnceValues(func() (string, error) {
-	path, err := exec.Command("python3", "-c", "import sys; print(sys.executable)").Output()
-	return strings.TrimSpace(string(path)), err
-})
-
 // python returns a pool's Config of the script above. Workers need no installed packages, and -S saves looking for
 // them.
 func python(t *testing.T) Config {
 	t.Helper()
-	if _, err := exec.LookPath("python3"); err != nil {
+	program, err := exec.LookPath("python3")
+	if err != nil {
 		t.Skip("needs python3")
 	}
-	program, err := interpreter()
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
-	for name, text := range map[string]string{"worker.py": worker.Python, "images.py": images} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	testkit.WritePythonModule(t, filepath.Join(dir, "worker.py"), worker.Python)
+	if err := os.WriteFile(filepath.Join(dir, "images.py"), []byte(images), 0o600); err != nil {
+		t.Fatal(err)
 	}
 	return Config{Command: []string{program, "-S", "images.py"}, Dir: dir, Workers: 1}
 }

@@ -25,6 +25,7 @@ const anyPort = "127.0.0.1:0"
 func TestMain(m *testing.M) {
 	cluster.RunChild(cluster.Config{Kinds: []cluster.Kind{doubler}})
 	testkit.Parallel(6)
+	testkit.CollectLess()
 	m.Run()
 }
 

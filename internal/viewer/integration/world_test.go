@@ -39,6 +39,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	_ = os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0") // Otherwise each worker waits a second at its end.
+	testkit.CollectLess()
 	os.Exit(m.Run())
 }
 

@@ -1,0 +1,12 @@
+package worker
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.BypassPythonLauncher()
+	m.Run()
+}
