@@ -43,7 +43,7 @@ func NewServer(h http.Handler, log *slog.Logger) *Server {
 		BaseContext:       contextFor,
 		ConnContext:       s.accept,
 		ConnState:         s.track,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+		ErrorLog:          slog.NewLogLogger(errorLog{log.Handler()}, slog.LevelWarn),
 	}
 	return s
 }
