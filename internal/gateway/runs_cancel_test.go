@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -36,5 +38,32 @@ func TestCancelRun_saysThatItHasLookedForAllIDs(t *testing.T) {
 	w := newRegistered(t, Config{})
 	if p := w.problem(w.do(http.MethodDelete, pathRuns+"/abcdef12", "")); len(p.Errors) == 0 || p.Errors[0].Message != anyKind {
 		t.Errorf("got %+v", p)
+	}
+}
+
+func TestCancel_namesTheScopeForTheWorkOfOthers(t *testing.T) {
+	t.Parallel()
+	_, set := visitors(t)
+	w := newRegistered(t, Config{Tokens: set})
+	run := w.detach("wait", `""`, alice.headers()...)
+	existing, missing := run[len(run)-8:], "abcdef12"
+	for _, route := range []string{pathRuns + "/ID", pathRuns + "/ID?tree=true", "/v1/contexts/ID"} {
+		cancel := func(scope tokens.Scope, id string) string {
+			p := w.problem(w.do(http.MethodDelete, strings.Replace(route, "ID", id, 1), "", visitor{"bob", scope}.headers()...))
+			return strings.ReplaceAll(p.Detail, id, "ID")
+		}
+		got := cancel(tokens.Call, existing)
+		if !strings.Contains(got, "with the scope cancel") {
+			t.Errorf("%s does not name the scope: %s", route, got)
+		}
+		if other := cancel(tokens.Call, missing); other != got {
+			t.Errorf("%s reveals that the run exists: %q, but %q for another id", route, got, other)
+		}
+		if got := cancel(tokens.Call, "nightly"); strings.Contains(got, "scope") {
+			t.Errorf("%s asks for a scope, although the text is not an id: %s", route, got)
+		}
+		if got := cancel(tokens.Cancel, missing); strings.Contains(got, "scope") {
+			t.Errorf("%s asks for a scope that the token has: %s", route, got)
+		}
 	}
 }

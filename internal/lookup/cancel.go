@@ -3,6 +3,7 @@ package lookup
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -11,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // ErrEnding is the result of a cancel that has succeeded, but whose work takes long to end.
@@ -76,6 +78,12 @@ func (c *Cancel) Stop(ctx context.Context, n *cluster.Node) (runs.Stopped, error
 	})
 	if isNotOwn(err) && c.Rights.Sees != "" {
 		err = ErrNotRunning // A refusal would reveal that the work exists.
+	}
+	lacksScope := c.checkToken != nil && c.Rights.Only != ""
+	isUnknownID := isNotFound(err) && journal.IsID(c.ID)
+	if lacksScope && isUnknownID {
+		// The search may have left out the work of other owners. The text is the same whether or not they have such work.
+		err = fmt.Errorf("%w; canceling another owner's work needs a token with the scope cancel", err)
 	}
 	return viewer.Show(c.Rights.Viewer, stopped), err
 }

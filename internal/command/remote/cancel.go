@@ -105,9 +105,6 @@ func (c viaGateway) explainCancelID(id string, isTree bool, err error) error {
 		return ExplainRun(err)
 	case GatewayCode(err) == cli.NotFound, errors.Is(err, cluster.ErrNotFound):
 		hint := "see how it ended with: tandem explain " + id + "; or what runs with: tandem ps"
-		if !c.gw.IsInProcess() { // A gateway does not tell a token about work that it may not cancel.
-			hint = "if the work is another owner's, your token needs the scope cancel; otherwise " + hint
-		}
 		return cli.Errorf(cli.NotFound, hint, "%w", classifiedError{err, ErrNoMatch})
 	case errors.Is(err, cluster.ErrUnreachable):
 		return cli.Errorf(cli.Unreachable, hintNodes, "%w", err)

@@ -35,11 +35,11 @@ func TestPost_sendsNoInputTwice(t *testing.T) {
 	}
 }
 
-func TestCancelID_saysThatTheWorkMayBeAnotherOwners(t *testing.T) {
+func TestCancelID_saysWhyTheGatewayFoundNothing(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNotFound)
-		fmt.Fprint(w, `{"status": 404, "code": "not-found"}`)
+		fmt.Fprint(w, `{"status": 404, "code": "run-not-found", "detail": "your token needs the scope cancel"}`)
 	}))
 	defer server.Close()
 	gw, err := client.New(server.URL, "")
@@ -48,7 +48,7 @@ func TestCancelID_saysThatTheWorkMayBeAnotherOwners(t *testing.T) {
 	}
 	defer gw.Close()
 	_, err = Through(gw).CancelID(t.Context(), "3f2a91c4", gateway.Why{})
-	if failure, ok := errors.AsType[*cli.Error](err); !ok || !strings.Contains(failure.Hint, "scope cancel") {
-		t.Errorf("got %#v, want a hint at the scope", err)
+	if failure, ok := errors.AsType[*cli.Error](err); !ok || !strings.Contains(failure.Error(), "scope cancel") {
+		t.Errorf("got %#v, want the gateway's text", err)
 	}
 }
