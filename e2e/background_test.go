@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -34,13 +35,25 @@ func TestLongBackground_commandsWorkDirectlyAndThroughAGateway(t *testing.T) {
 	} {
 		for name, test := range map[string]func(shellCluster){
 			"retries": shellCluster.testRetries, "later": shellCluster.testLater, "tree": shellCluster.testTree, "schedule": shellCluster.testSchedule,
-			"call": shellCluster.testCall,
+			"call": shellCluster.testCall, "interrupted wait": shellCluster.testInterruptedWait,
 		} {
 			t.Run(way+" "+name, func(t *testing.T) {
 				test(shellCluster{&loneTandem{t, l.dir, append([]string{variable}, l.env...)}})
 			})
 		}
 	}
+}
+
+func (c shellCluster) testInterruptedWait() {
+	id := c.queue("exit 1", "--retries=1", "--retry-delay=10m")
+	waiting := c.start("wait", id)
+	waiting.prints(1, `attempt 1`)
+	waiting.signal(syscall.SIGINT)
+	waiting.prints(1, `stopped waiting; nothing was canceled`)
+	if code := waiting.wait(); code != 130 {
+		c.Errorf("wait exits with %d, want 130", code)
+	}
+	c.expect(0, `still there`, "cancel", id, "--reason=still there")
 }
 
 func (c shellCluster) testRetries() {

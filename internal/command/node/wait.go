@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/stopsignal"
 	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
@@ -99,6 +101,9 @@ func wait(ctx context.Context, watcher remote.Watcher, refs []batches.Ref, w io.
 	for _, ref := range refs {
 		ended, err := waitFor(ctx, watcher, ref)
 		line.say("")
+		if stopsignal.Of(ctx) == os.Interrupt { // Ctrl-C cancels the work of "tandem exec", so users may expect it to cancel here, too.
+			line.say(cli.Named("stopped waiting; nothing was canceled\nsee what still runs with: tandem runs --active\n"))
+		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
