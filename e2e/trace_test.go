@@ -106,7 +106,13 @@ func (c tracedCluster) testClientsTrace() {
 	c.await(client.TraceID+`-\w{16}-03 a=1,b=2`, "logs", id)
 	c.child(client, "wait sh/")
 	_, err := c.sink.WaitForRecords(soon(c.T), func(all []otlpsink.Record) bool {
-		return slices.ContainsFunc(all, func(r otlpsink.Record) bool { return r.Message == "run ended" && r.TraceID == client.TraceID })
+		var attempts []any
+		for _, r := range all {
+			if r.Message == "run ended" && r.TraceID == client.TraceID {
+				attempts = append(attempts, r.Attributes["attempt"])
+			}
+		}
+		return slices.Contains(attempts, any(int64(1))) && slices.Contains(attempts, any(int64(2)))
 	})
 	succeed(c.T, err)
 }
