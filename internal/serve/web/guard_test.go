@@ -103,3 +103,26 @@ func TestGuard_whoMayReadWithoutKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestGuard_originWithoutAHostNeitherShowsNorHidesAProxy(t *testing.T) {
+	t.Parallel()
+	for _, origin := range []string{"", "null", "http://%"} {
+		for header, want := range map[string]int{"": 200, "Via": 403} {
+			r := httptest.NewRequest("POST", "/", nil)
+			r.Header.Set("Origin", origin)
+			r.Header.Set("Sec-Fetch-Site", "same-origin")
+			if w := answer(new(Guard), r, friend, "localhost", header, "1.1 proxy"); w.Code != want {
+				t.Errorf("origin %q, header %q: %d, %s", origin, header, w.Code, w.Body)
+			}
+		}
+	}
+}
+
+func TestGuard_readsTakeNoBody(t *testing.T) {
+	t.Parallel()
+	for method, want := range map[string]int{"GET": 400, "HEAD": 400, "OPTIONS": 400, "POST": 200} {
+		if w := answer(new(Guard), httptest.NewRequest(method, "/", strings.NewReader("x")), friend, "localhost", "", ""); w.Code != want {
+			t.Errorf("%s gets %d, want %d", method, w.Code, want)
+		}
+	}
+}

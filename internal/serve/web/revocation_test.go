@@ -1,6 +1,8 @@
 package web
 
 import (
+	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -102,6 +104,50 @@ func TestWhileValid_refusesARequestWithoutAnAnswerSoFar(t *testing.T) {
 		}
 		if strings.Contains(body, `"begun":false`) {
 			t.Errorf("the client would repeat the work: %s", body)
+		}
+	})
+}
+
+func TestWhileValid_endsTheRequestOfADelegateLikeADisconnect(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g, why := delegating(), errors.New("the job is over")
+		g.WatchDelegate = func(context.Context) func() error { return func() error { return why } }
+		w, _ := record(g, withToken("GET", "/v1/x", calls, ""), func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(2 * watchInterval)
+			if err := http.NewResponseController(w).Flush(); !errors.Is(err, context.Canceled) {
+				t.Errorf("a flush returns %v", err)
+			}
+		})
+		if w.Code != 401 || !strings.Contains(w.Body.String(), why.Error()) {
+			t.Errorf("got %d: %s", w.Code, w.Body)
+		}
+	})
+}
+
+func TestWhileValid_watchesOnlyRequestsThatNeedAToken(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		keyed, _ := revocable(t)
+		for name, tt := range map[string]struct {
+			guard       *Guard
+			path, token string
+			hasToken    bool
+		}{
+			"a token":    {keyed, "/v1/x", calls, true},
+			"a probe":    {keyed, "/livez", "wrong", false},
+			"no keys":    {new(Guard), "/v1/x", calls, false},
+			"a delegate": {delegating(), "/v1/x", calls, false},
+		} {
+			hasToken := false
+			w, _ := record(tt.guard, withToken("GET", tt.path, tt.token, ""), func(w http.ResponseWriter, r *http.Request) {
+				time.Sleep(5 * time.Second)
+				_, hasToken = TokenOf(r.Context())
+				io.WriteString(w, "done")
+			})
+			if w.Body.String() != "done" || hasToken != tt.hasToken {
+				t.Errorf("%s: got %q; it has a token: %t", name, w.Body, hasToken)
+			}
 		}
 	})
 }

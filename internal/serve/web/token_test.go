@@ -200,3 +200,18 @@ func (l *cookieLog) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	return answer, err
 }
+
+func TestGuard_leavesScopesToAHandlerButNotUnknownTokens(t *testing.T) {
+	t.Parallel()
+	g, _ := revocable(t)
+	g.Needs = func(*http.Request) keys.Scope { return keys.Admin }
+	g.Defers = func(r *http.Request) bool { return r.URL.Path == "/deferred" }
+	for _, tt := range []struct {
+		path, token string
+		want        int
+	}{{"/deferred", looks, 200}, {"/deferred", "wrong", 401}, {"/v1/x", looks, 403}} {
+		if _, refusal := g.check(withToken("POST", tt.path, tt.token, "")); statusOf(refusal) != tt.want {
+			t.Errorf("%+v: %v", tt, refusal)
+		}
+	}
+}
