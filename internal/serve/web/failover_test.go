@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -58,5 +59,21 @@ func TestFailover_findsAServerThatWorksOrStays(t *testing.T) {
 				t.Errorf("%s: tried %q, want %q", servers, got, want)
 			}
 		})
+	}
+}
+
+func TestFailover_sendsACanceledRequestToNoFurtherServer(t *testing.T) {
+	t.Parallel()
+	for _, outcome := range []Outcome{Refused, Unreached} {
+		ctx, cancel := context.WithCancel(t.Context())
+		f, tries := new(Failover), 0
+		f.Do(ctx, fleet("ww"), []string{"w", "w"}, func(Try) Outcome {
+			tries++
+			cancel()
+			return outcome
+		})
+		if tries != 1 || f.First.Load() != 1 {
+			t.Errorf("outcome %d: %d tries, and the next request begins at server %d", outcome, tries, f.First.Load())
+		}
 	}
 }

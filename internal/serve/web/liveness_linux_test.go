@@ -290,3 +290,37 @@ func TestListen_refusesMultipathTCP(t *testing.T) {
 		t.Error("the connection uses Multipath TCP")
 	}
 }
+
+// With an unread body, net/http does not read from the connection, so only the monitor can notice either case.
+func TestServer_cancelsRequestsOfLostClientsAndTellsSilenceFromAReset(t *testing.T) {
+	runAll(t, map[string]callSpec{
+		"reset":  {timeout: time.Hour, body: true},
+		"silent": {timeout: time.Hour, body: true, every: 10 * time.Millisecond},
+	}, func(c *call, spec callSpec) {
+		isSilent := spec.every > 0
+		if isSilent {
+			c.disconnect()
+			c.monitor.mu.Lock()
+			c.monitor.timeout = 100 * time.Millisecond
+			c.monitor.mu.Unlock()
+		} else {
+			c.must(errors.Join(c.socket.SetLinger(0), c.socket.Close()))
+			c.pollTCP("the reset arrived", func(i *unix.TCPInfo) bool { return i.State == unix.BPF_TCP_CLOSE })
+		}
+		c.monitor.check()
+		c.wantCanceled()
+		if got := HasVanished(new(http.Request).WithContext(c.ctx)); got != isSilent {
+			c.Errorf("the client has vanished: %t, want %t", got, isSilent)
+		}
+	})
+}
+
+// The monitor has made no check yet, so the kernel keeps the rest of the answer for its usual time.
+func TestServer_waitsForNoPausedClientUnderTheDefaultBackoff(t *testing.T) {
+	runAll(t, map[string]callSpec{"paused": {timeout: time.Hour, backlog: true}}, func(c *call, _ callSpec) {
+		c.pollTCP("a probe was sent", func(i *unix.TCPInfo) bool { return i.Backoff > 0 })
+		if c.monitor.isStalled() {
+			c.Error("the end of the request would wait for the client")
+		}
+	})
+}

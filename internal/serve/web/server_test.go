@@ -1,7 +1,9 @@
 package web
 
 import (
+	"errors"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -41,5 +43,29 @@ func TestGuard_headersMayHaveSeveralLines(t *testing.T) {
 	new(Guard).Protect(h, slog.New(slog.DiscardHandler)).ServeHTTP(&timed{ResponseRecorder: httptest.NewRecorder()}, r)
 	if StreamOf(accept) != Lines {
 		t.Errorf("of two lines, %q is read", accept)
+	}
+}
+
+func TestServer_servesConnectionsThatAreNotTCP(t *testing.T) {
+	t.Parallel()
+	conn, _ := net.Pipe()
+	defer conn.Close()
+	s, w := NewServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler)), httptest.NewRecorder()
+	r := httptest.NewRequestWithContext(s.accept(t.Context(), conn), http.MethodGet, "/", nil)
+	s.Handler().ServeHTTP(w, r)
+	if w.Code != 404 || HasVanished(r) {
+		t.Errorf("got %d; the client has vanished: %t", w.Code, HasVanished(r))
+	}
+}
+
+func TestServer_reportsAListenerThatFails(t *testing.T) {
+	t.Parallel()
+	l, err := Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
+	if err := NewServer(http.NotFoundHandler(), slog.New(slog.DiscardHandler)).Serve(l); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("got %v", err)
 	}
 }

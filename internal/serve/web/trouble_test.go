@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -154,4 +156,90 @@ func TestForProxy_makesNobodyLocalAndCookiesSecure(t *testing.T) {
 			t.Errorf("for a proxy: %t; the cookie is secure: %t; a change is refused: %t", isForProxy, isSecure, isRefused)
 		}
 	}
+}
+
+// An obliging transport stands for a gateway that answers each request with "other".
+type obliging struct{}
+
+func (obliging) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("other"))}, nil
+}
+
+func TestGuard_inTroubleLetsExactlyOneServerAnswer(t *testing.T) {
+	t.Parallel()
+	own := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "own") })
+	g := &Guard{
+		Trouble: func() error { return errors.New("it is cut off") },
+		Holds:   func(r *http.Request) bool { return r.URL.Path == "/v1/held" },
+		Open:    Mount{Path: "/v1/open", Handler: own},
+		Standby: new(Standby),
+	}
+	g.Standby.Choose(t.Context(), obliging{}, []*url.URL{{Scheme: "http", Host: "other.test"}})
+	for _, tt := range []struct{ path, mayLeave, want string }{
+		{"/v1/x", "", "other"},
+		{"/v1/open/x", "", "own"},
+		{"/v1/held", "", "own"},
+		{"/v1/held", "true", "own"},
+		{"/livez", "true", "own"},
+	} {
+		r := withToken("GET", tt.path, pinned, "")
+		r.Header.Set(webcore.HeaderFailover, tt.mayLeave)
+		if w, _ := record(g, r, own); w.Body.String() != tt.want {
+			t.Errorf("%+v: got %s", tt, w.Body)
+		}
+	}
+}
+
+func TestOnTrouble_tellsAWaitingRequestOnceIfItMayLeave(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		mayLeave string
+		waits    time.Duration // The trouble begins after a minute.
+		want     int32
+	}{{"true", 2 * time.Minute, 1}, {"true", time.Minute / 2, 0}, {"", 2 * time.Minute, 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			g := &Guard{Trouble: func() error {
+				if time.Since(began) < time.Minute {
+					return nil
+				}
+				return errors.New("it is cut off")
+			}}
+			r := httptest.NewRequest("GET", "/v1/x", nil)
+			r.Header.Set(webcore.HeaderFailover, tt.mayLeave)
+			var told atomic.Int32
+			stop := OnTrouble(admitted(t, g, r), func(error) { told.Add(1) })
+			time.Sleep(tt.waits)
+			stop()
+			time.Sleep(time.Hour)
+			if told.Load() != tt.want {
+				t.Errorf("%+v: it was told %d times", tt, told.Load())
+			}
+		})
+	}
+}
+
+// A timer that has fired cannot be stopped. The scheduler decides whether its check runs before the end of the request
+// or after it, so the test takes many requests.
+func TestGuard_checksNothingAfterARequestThatEndsWhenACheckIsDue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var checks atomic.Int32
+		g := delegating()
+		g.Trouble = func() error { checks.Add(1); return nil }
+		g.WatchDelegate = func(context.Context) func() error { return g.Trouble }
+		r := withToken("GET", "/v1/x", calls, "")
+		r.Header.Set(webcore.HeaderFailover, "true")
+		for range 100 {
+			record(g, r, func(_ http.ResponseWriter, r *http.Request) {
+				defer OnTrouble(r.Context(), func(error) {})()
+				time.Sleep(max(troubleInterval, watchInterval))
+			})
+			checks.Store(0)
+			time.Sleep(time.Minute)
+			if late := checks.Load(); late > 0 {
+				t.Fatalf("%d checks came after the end", late)
+			}
+		}
+	})
 }
