@@ -1,12 +1,14 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -91,6 +93,48 @@ func TestGuard_slowClientReadsALargeAnswer(t *testing.T) {
 				}
 			})
 			new(Guard).Protect(h, slog.New(slog.DiscardHandler)).ServeHTTP(piped{httptest.NewRecorder(), server}, httptest.NewRequest(http.MethodGet, "/", nil))
+		})
+	}
+}
+
+func TestBody_interruptedReadTellsWhyAndClosesTheConnection(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		limit            time.Duration
+		cause            error
+		want, connection string
+	}{
+		"a timeout":       {time.Second, errors.New("too late"), "too late", "close"},
+		"a plain cancel":  {time.Second, context.Canceled, "did not arrive", "close"},
+		"no interruption": {time.Hour, errors.New("too late"), "did not arrive", ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			server, _ := net.Pipe()
+			defer server.Close()
+			ctx, stop := context.WithTimeoutCause(t.Context(), tt.limit, tt.cause)
+			defer stop()
+			w := httptest.NewRecorder()
+			b := NewBody(piped{w, server}, httptest.NewRequest(http.MethodPost, "/", server), Pace{Pause: time.Minute})
+			err := b.Within(ctx, func() error {
+				_, err := io.ReadAll(b)
+				return err
+			})
+			if err == nil || !strings.Contains(err.Error(), tt.want) || w.Header().Get("Connection") != tt.connection {
+				t.Errorf("%s: %v, with the headers %v", name, err, w.Header())
+			}
+		})
+	}
+}
+
+func TestBody_refusalClosesTheConnectionOnlyIfInputIsLeft(t *testing.T) {
+	t.Parallel()
+	for input, want := range map[string]string{"": "", "unread": "close"} {
+		synctest.Test(t, func(t *testing.T) {
+			w, rest := httptest.NewRecorder(), strings.NewReader(input)
+			NewBody(w, httptest.NewRequest(http.MethodPost, "/", rest), Pace{}).Refuse(Problemf(http.StatusBadRequest, "body", "no"))
+			if w.Code != 400 || w.Header().Get("Connection") != want || rest.Len() > 0 {
+				t.Errorf("%q: got %d, %v, and %d bytes are unread", input, w.Code, w.Header(), rest.Len())
+			}
 		})
 	}
 }

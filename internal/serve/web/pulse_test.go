@@ -32,3 +32,11 @@ func TestPulse(t *testing.T) {
 		}
 	})
 }
+
+// A response without heartbeats has no pulse.
+func TestPulse_mayBeNil(t *testing.T) {
+	t.Parallel()
+	var p *Pulse
+	p.Within(time.Second)
+	p.Stop()
+}

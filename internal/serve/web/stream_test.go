@@ -60,3 +60,42 @@ func TestStream_theOnlyEventGivesTheResponseALength(t *testing.T) {
 		t.Errorf("got %q with the length %d, %v", w.Body, length, err)
 	}
 }
+
+func TestQuality_mostSpecificRangeCounts(t *testing.T) {
+	t.Parallel()
+	for accept, want := range map[string]float64{
+		"": 0, "text/*": 0, JSON: 1, "*/*;q=0.2": 0.2, "*/*, application/*;q=0.5": 0.5, JSON + ";q=0, */*": 0,
+	} {
+		if got := Quality(accept, JSON); got != want {
+			t.Errorf("%q gives JSON %v, want %v", accept, got, want)
+		}
+	}
+}
+
+func TestFormatOf_framesWinIfNamedAndNotOutweighed(t *testing.T) {
+	t.Parallel()
+	for accept, want := range map[string]string{
+		"*/*": "", Frames: Frames, Frames + ";q=0": "", Lines + ", " + Frames: Frames, Frames + ";q=0.5, " + SSE: SSE,
+	} {
+		if got := FormatOf(accept); got != want {
+			t.Errorf("%q asks for %q, want %q", accept, got, want)
+		}
+	}
+}
+
+func TestStream_embedsOnlyOneLineOfJSON(t *testing.T) {
+	t.Parallel()
+	for value, isValid := range map[string]bool{
+		`[1,2]`: true, `[1, 2]`: true, `"a\nb"`: true,
+		"": false, "[1,": false, "[1,\n2]": false, "1\r": false, `1,"n":2`: false,
+	} {
+		w, want := httptest.NewRecorder(), ""
+		if isValid {
+			want = "id: 7\nevent: item\n" + `data: {"n":1,"value":` + value + "}\n\n"
+		}
+		err := NewStream(w, false).SendWith("item", "7", map[string]int{"n": 1}, "value", []byte(value))
+		if (err == nil) != isValid || w.Body.String() != want {
+			t.Errorf("%q: got %q, %v, want %q", value, w.Body, err, want)
+		}
+	}
+}
