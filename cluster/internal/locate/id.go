@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -237,7 +238,7 @@ func (l Client) locate(ctx context.Context, id string) (found journal.Located, e
 type unknownID string
 
 func (e unknownID) Error() string {
-	if len(e) < 2*len(identity.UUID{}) { // A whole id has two hex digits for each byte.
+	if len(idtext.Digits(string(e))) < 2*len(identity.UUID{}) { // A whole id has two hex digits for each byte.
 		return "nothing that runs has an id that ends with " + string(e)
 	}
 	return "nothing that runs has the id " + string(e)

@@ -52,3 +52,13 @@ func TestSettle_keepsItsDoubtWhenTheTimeIsUp(t *testing.T) {
 		}
 	})
 }
+
+func TestUnknownID_doesNotCountHyphensAsDigits(t *testing.T) {
+	t.Parallel()
+	const whole = "01a282e3-bd79-7b98-bcf9-ad2efe003c82"
+	for id, want := range map[string]string{whole: "the id ", whole[1:]: "an id that ends with "} {
+		if got := unknownID(id).Error(); got != "nothing that runs has "+want+id {
+			t.Errorf("got %q, want a text with %q", got, want)
+		}
+	}
+}
