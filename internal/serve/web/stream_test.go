@@ -99,3 +99,13 @@ func TestStream_embedsOnlyOneLineOfJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestStream_sentEventsDoNotOvertakeAppendedOnes(t *testing.T) {
+	t.Parallel()
+	w := httptest.NewRecorder()
+	s := NewStream(w, true)
+	err := errors.Join(s.Append("", "", func(text []byte) []byte { return append(text, '1') }), s.Send("", "", 2), s.End())
+	if err != nil || w.Body.String() != "1\n2\n" {
+		t.Errorf("got %q, %v", w.Body, err)
+	}
+}
