@@ -79,3 +79,18 @@ func TestProtect_textOfOthersStaysText(t *testing.T) {
 		}
 	}
 }
+
+func TestProtect_keepsACharacterThatIsSplitBetweenWrites(t *testing.T) {
+	t.Parallel()
+	const text = `"é€😀"`
+	for cut := range len(text) {
+		w, _ := record(new(Guard), withToken("GET", "/v1/x", "", ""), func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", JSON)
+			io.WriteString(w, text[:cut])
+			io.WriteString(w, text[cut:])
+		})
+		if got := w.Body.String(); got != text {
+			t.Errorf("with a cut after %d bytes, the client gets %q", cut, got)
+		}
+	}
+}

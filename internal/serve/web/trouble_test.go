@@ -158,10 +158,10 @@ func TestForProxy_makesNobodyLocalAndCookiesSecure(t *testing.T) {
 	}
 }
 
-// An obliging transport stands for a gateway that answers each request with "other".
-type obliging struct{}
+// An otherGateway is a transport that answers each request with "other".
+type otherGateway struct{}
 
-func (obliging) RoundTrip(*http.Request) (*http.Response, error) {
+func (otherGateway) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("other"))}, nil
 }
 
@@ -174,7 +174,7 @@ func TestGuard_inTroubleLetsExactlyOneServerAnswer(t *testing.T) {
 		Open:    Mount{Path: "/v1/open", Handler: own},
 		Standby: new(Standby),
 	}
-	g.Standby.Choose(t.Context(), obliging{}, []*url.URL{{Scheme: "http", Host: "other.test"}})
+	g.Standby.Choose(t.Context(), otherGateway{}, []*url.URL{{Scheme: "http", Host: "other.test"}})
 	for _, tt := range []struct{ path, mayLeave, want string }{
 		{"/v1/x", "", "other"},
 		{"/v1/open/x", "", "own"},
