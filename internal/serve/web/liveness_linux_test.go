@@ -315,8 +315,9 @@ func TestServer_cancelsRequestsOfLostClientsAndTellsSilenceFromAReset(t *testing
 	})
 }
 
-// The monitor has made no check yet, so the kernel keeps the rest of the answer for its usual time.
-func TestServer_waitsForNoPausedClientUnderTheDefaultBackoff(t *testing.T) {
+// Only a check of the monitor limits the backoff. Until then, the kernel keeps unsent data for its usual time, so the
+// request need not wait for the client to read it.
+func TestServer_doesNotWaitForAPausedClientUnderTheDefaultBackoff(t *testing.T) {
 	runAll(t, map[string]callSpec{"paused": {timeout: time.Hour, backlog: true}}, func(c *call, _ callSpec) {
 		c.pollTCP("a probe was sent", func(i *unix.TCPInfo) bool { return i.Backoff > 0 })
 		if c.monitor.isStalled() {
