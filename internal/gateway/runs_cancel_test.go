@@ -56,8 +56,10 @@ func TestCancel_namesTheScopeForTheWorkOfOthers(t *testing.T) {
 		if !strings.Contains(got, "with the scope cancel") {
 			t.Errorf("%s does not name the scope: %s", route, got)
 		}
-		if other := cancel(tokens.Call, missing); other != got {
-			t.Errorf("%s reveals that the run exists: %q, but %q for another id", route, got, other)
+		for _, start := range []string{"", run[1 : len(run)-8]} { // The longer id lacks only its first digit.
+			if found, other := cancel(tokens.Call, start+existing), cancel(tokens.Call, start+missing); found != other {
+				t.Errorf("%s reveals that the run exists: %q, but %q for another id", route, found, other)
+			}
 		}
 		if got := cancel(tokens.Call, "nightly"); strings.Contains(got, "scope") {
 			t.Errorf("%s asks for a scope, although the text is not an id: %s", route, got)

@@ -237,12 +237,7 @@ func (l Client) locate(ctx context.Context, id string) (found journal.Located, e
 // An unknownID is the error for an ID that no running work has. It matches [fault.ErrNotFound].
 type unknownID string
 
-func (e unknownID) Error() string {
-	if len(idtext.Digits(string(e))) < 2*len(identity.UUID{}) { // A whole id has two hex digits for each byte.
-		return "nothing that runs has an id that ends with " + string(e)
-	}
-	return "nothing that runs has the id " + string(e)
-}
+func (e unknownID) Error() string { return idtext.NotRunning(string(e)) }
 
 // Is reports whether target is [fault.ErrNotFound].
 func (unknownID) Is(target error) bool { return target == fault.ErrNotFound }

@@ -14,3 +14,13 @@ func Digits(text string) string { return strings.ToLower(strings.ReplaceAll(text
 func EndsWith(id [16]byte, text string) bool {
 	return strings.HasSuffix(hex.EncodeToString(id[:]), Digits(text))
 }
+
+// NotRunning returns the text of the error for an id that no running work has. A search that hides the work of other
+// owners must use the same text, because another wording would reveal that work.
+func NotRunning(text string) string {
+	const wholeID = 32 // digits
+	if len(Digits(text)) < wholeID {
+		return "nothing that runs has an id that ends with " + text
+	}
+	return "nothing that runs has the id " + text
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -31,9 +32,8 @@ func (c Client) locate(ctx context.Context, id string) ([]journal.Target, error)
 		return targets, err
 	}
 	targets, err = OwnTargets(c.Owner, targets, err, func(whole string) ([]journal.Target, error) { return c.Node.Locate(ctx, whole) })
-	// Use the text of Locate's own error, so that the answer does not reveal that others have such work.
 	if err == nil && len(targets) == 0 {
-		err = &refusalError{"nothing that runs has an id that ends with " + id, cluster.ErrNotFound}
+		err = &refusalError{idtext.NotRunning(id), cluster.ErrNotFound}
 	}
 	return targets, err
 }
