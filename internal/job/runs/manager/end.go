@@ -67,8 +67,8 @@ func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
 	if info.Reason == queue.SnoozeFailure {
 		outcome = "snoozed"
 	}
-	// Log: A [run](queue.md) is over, or one of its attempts. `attempt` counts from 1. `outcome` says how it ended,
-	// and `prefetched` whether the node took it before it had a worker.
+	// Log: A [run](queue.md) is over, or one of its attempts. `attempt` counts from 1, `outcome` says how the
+	// attempt ended, and `prefetched` says whether the node took the run before it had a worker.
 	m.log.InfoContext(r.ctx, "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", outcome),
 		slog.Bool("prefetched", r.assignment != nil && r.assignment.isPrefetched), slog.Int("attempt", max(info.Attempt, 1)))
