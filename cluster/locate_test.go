@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -180,5 +183,88 @@ func TestCancelID_takesActorsAndRequests(t *testing.T) {
 				w.Errorf("%s: %v, want %v", id, err, want)
 			}
 		}
+	})
+}
+
+// A search must stay cheap on a full node, or nobody could cancel the work that fills it. A node records the end of
+// each call that it has described, so its events show which calls a search has described.
+func TestLocate_describesOnlyTheWorkThatItFinds(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		const wait = cluster.Func[int, int]("wait")
+		a, b := w.node("a"), w.node("b")
+		running, release := make(chan struct{}), make(chan struct{})
+		ended := make(chan error)
+		w.spawn(a, "worker", wait.Serve(func(context.Context, int) (int, error) {
+			running <- struct{}{}
+			<-release
+			return 0, nil
+		}))
+		worker := w.find(b, "worker")
+		requests := map[string]identity.UUID{"ann": identity.New(), "bob": identity.New(), "eve": identity.New()}
+		for owner, id := range requests {
+			go func() {
+				_, err := wait.Call(b.As(w.ctx(), owner, id), worker, 0)
+				ended <- err
+			}()
+			within(w, "a call", running)
+		}
+		if found, err := b.Locate(w.ctx(), journal.Short(requests["ann"])); err != nil || len(found) != 1 {
+			w.Errorf("the search for an id finds %v, %v", found, err)
+		}
+		if found, err := b.LocateOwner(w.ctx(), "bob"); err != nil || len(found.Targets) != 1 {
+			w.Errorf("the search for an owner finds %v, %v", found, err)
+		}
+		close(release)
+		for range requests {
+			if err := within(w, "the end of a call", ended); err != nil {
+				w.Error(err)
+			}
+		}
+		synctest.Wait()
+		var described []string
+		for _, e := range a.Journal().Events() {
+			if e.Kind == journal.ContextEnded {
+				described = append(described, e.Peer.Name)
+			}
+		}
+		slices.Sort(described)
+		if !slices.Equal(described, []string{"ann", "bob"}) {
+			w.Errorf("the node has described the calls of %q, want those of ann and bob", described)
+		}
+	})
+}
+
+// An answer has room for 256 contexts. Those that are already canceled must not hide the others, which would go on.
+func TestCancelID_reachesMoreContextsThanAnAnswerHolds(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		const wait, calls = cluster.Func[int, int]("wait"), 600
+		a, b := w.node("a"), w.node("b")
+		running, release := make(chan struct{}), make(chan struct{})
+		canceled := make(chan struct{}, calls)
+		w.spawn(a, "worker", wait.Serve(func(ctx context.Context, _ int) (int, error) {
+			running <- struct{}{}
+			<-ctx.Done()
+			canceled <- struct{}{}
+			<-release
+			return 0, ctx.Err()
+		}))
+		worker, request := w.find(b, "worker"), identity.New()
+		var callers sync.WaitGroup
+		for range calls {
+			callers.Go(func() { _, _ = wait.Call(b.As(w.ctx(), "ann", request), worker, 0) })
+			within(w, "a call", running)
+		}
+		if found, err := b.LocateOwner(w.ctx(), "ann"); err != nil || !found.More {
+			w.Errorf("the search for the owner finds %d contexts, and no more: %v", len(found.Targets), err)
+		}
+		targets, err := b.CancelID(w.ctx(), request.String(), errOwn)
+		synctest.Wait()
+		if err != nil || len(targets) != calls || len(canceled) != calls {
+			w.Errorf("the cancel names %d of %d contexts, and has reached %d: %v", len(targets), calls, len(canceled), err)
+		}
+		close(release)
+		w.await("the end of the calls", &callers)
 	})
 }

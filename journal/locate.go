@@ -195,13 +195,15 @@ func (b *batch) targets(id string) (targets []Target) {
 }
 
 // matchesID reports whether id matches the running context of e, or the request for which that context runs.
-// A gateway opens contexts under a separate id for each request, so that id is the opener's.
-func (e *Event) matchesID(id string) bool {
-	if e.Context != (identity.UUID{}) && matches(e.Context, id) {
+func (e *Event) matchesID(id string) bool { return matchesWork(e.Context, e.opener(), id) }
+
+// matchesWork reports whether id matches a context, which may be zero, or the request for which it runs. A gateway
+// opens contexts under a separate id for each request, so that id is the opener's.
+func matchesWork(contextID identity.UUID, opener identity.ActorID, id string) bool {
+	if contextID != (identity.UUID{}) && matches(contextID, id) {
 		return true
 	}
-	by := e.opener()
-	return by.UUID != by.Node.UUID && matches(by.UUID, id)
+	return opener.UUID != opener.Node.UUID && matches(opener.UUID, id)
 }
 
 // isCall reports whether e describes a request that has a context open; see [Node].Requests.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -63,19 +62,6 @@ func (l *Locator) findOwned(owner string) (found Located) {
 		found.Targets = append(found.Targets, Target{e.Actor, e.Context, e.Endpoint, e.opener()})
 	}
 	return found
-}
-
-// ownedBy returns the contexts and requests of owner at this node.
-func (n *Node) ownedBy(owner string) []Event {
-	work, _ := n.running(math.MaxInt)
-	if n.Requests != nil {
-		work = append(work, n.Requests()...)
-	}
-	work = slices.DeleteFunc(work, func(e Event) bool {
-		return !IsOwnedBy(e.opener().Name, owner) || n.IsService != nil && n.IsService(e.Actor)
-	})
-	sortForCancel(work)
-	return work
 }
 
 // sortForCancel puts work in the order in which to cancel it. Waiting requests come first, or they would get

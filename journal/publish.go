@@ -3,7 +3,6 @@ package journal
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -56,6 +55,7 @@ type Node struct {
 	subjects  subjects
 	ring      *Ring[Event]
 	running   func(limit int) (oldest []Event, total int)
+	search    contextSearch      // See [work.SetSearch]. It may be nil.
 	waiting   func() []work.Item // Lists the jobs that wait for a worker. It may be nil.
 	published atomic.Uint64      // The number of the last published event. Only Publish sets it.
 	unflushed atomic.Int64       // Bytes that may not have reached the broker.
@@ -236,9 +236,9 @@ func (n *Node) answerRunning(q *question, b *batch) {
 	case q.Work:
 		n.answerWork(q.Owner, b)
 	case q.Owner != "":
-		owned := n.ownedBy(q.Owner)
+		owned, omitted := n.ownedBy(q.Owner)
 		b.Events = owned[:min(len(owned), maxBatch)]
-		b.Running = len(owned)
+		b.Running = len(owned) + omitted
 	case q.ID == "":
 		b.Events, b.Running = n.running(maxBatch)
 		b.Pools = n.poolStates()
@@ -246,26 +246,9 @@ func (n *Node) answerRunning(q *question, b *batch) {
 			b.Direct = n.Direct()
 		}
 	default:
-		all, _ := n.running(math.MaxInt)
-		if n.Requests != nil {
-			all = append(all, n.Requests()...)
-		}
-		// Work that is already being canceled comes last, because the answer may not have room for
-		// everything.
-		var canceling []Event
 		digits := idtext.Digits(q.ID) // A full node has thousands of contexts, so convert the id once.
-		for _, e := range all {
-			if !e.matchesID(digits) {
-				continue
-			}
-			if e.Canceller.IsZero() {
-				b.Events = append(b.Events, e)
-			} else {
-				canceling = append(canceling, e)
-			}
-		}
-		b.Events = append(b.Events, canceling...)
-		b.Running = len(b.Events)
+		found, omitted := n.cancelable(func(c work.Context) bool { return matchesWork(c.ID, c.Opener, digits) })
+		b.Events, b.Running = found, len(found)+omitted
 		if id := wholeID(q.ID); n.Callees != nil && id != (identity.UUID{}) {
 			if callees := n.Callees(id); len(callees) <= maxBatch {
 				b.Callees = callees

@@ -85,7 +85,7 @@ type batch struct {
 	To      uint64          `cbor:"3,keyasint,omitempty"`
 	Events  []Event         `cbor:"4,keyasint,omitempty"`
 	// Running, Pools and Direct answer a question with Running set. Running is the number of contexts,
-	// including those that did not fit into Events.
+	// including those that did not fit into Events. For an id or an owner, it may omit canceled ones that did not fit.
 	Running int    `cbor:"5,keyasint,omitempty"`
 	Pools   []Pool `cbor:"6,keyasint,omitempty"` // At most maxPools.
 	// Runs answers question.Runs. It is nil if the node keeps no runs.

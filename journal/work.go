@@ -3,7 +3,6 @@ package journal
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -44,6 +43,10 @@ func init() {
 		n, _ := node.(*Node)
 		n.waiting = waiting
 	}
+	work.SetSearch = func(node, search any) {
+		n, _ := node.(*Node)
+		n.search, _ = search.(contextSearch)
+	}
 	work.ReportCall = func(node, record any) {
 		n, _ := node.(*Node)
 		r, _ := record.(*RunRecord)
@@ -79,12 +82,8 @@ func (n *Node) findWork(ctx context.Context, owner string) (list work.List, err 
 
 // answerWork fills b with the contexts and the waiting jobs of owner at this node, or with those of everyone.
 func (n *Node) answerWork(owner string, b *batch) {
-	contexts, _ := n.running(math.MaxInt)
-	contexts = slices.DeleteFunc(contexts, func(e Event) bool {
-		return !isSelected(e.Peer, owner) || n.IsService != nil && n.IsService(e.Actor)
-	})
-	b.Events = contexts[:min(len(contexts), maxBatch)]
-	b.Running = len(contexts)
+	isService := n.serviceCheck()
+	b.Events, b.Running = n.runningWhere(func(c work.Context) bool { return isSelected(c.Opener, owner) && !isService(c.Actor) })
 	var waiting []work.Item
 	if n.waiting != nil {
 		waiting = slices.DeleteFunc(n.waiting(), func(i work.Item) bool { return !isSelected(i.Opener, owner) })

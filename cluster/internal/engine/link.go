@@ -110,7 +110,7 @@ func (l *Link) find(key sideKey) *driver.Side {
 func (l *Link) Contexts() []*driver.Side {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Collect(l.all.All())
+	return slices.AppendSeq(make([]*driver.Side, 0, l.all.Len()), l.all.All())
 }
 
 // isShared reports whether a context or a request is shared with the peer.

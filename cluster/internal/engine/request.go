@@ -58,6 +58,12 @@ func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID
 // runningRequests returns an event for each request that can be canceled on this node, with the context that it has
 // open, if any. It implements [journal.Node].Requests.
 func (n *Node) runningRequests() []journal.Event {
+	n.mu.RLock()
+	hasRequests := len(n.requests) > 0
+	n.mu.RUnlock()
+	if !hasRequests { // Most nodes have none, and need not walk their contexts.
+		return nil
+	}
 	opened := make(map[identity.UUID]*driver.Parent) // By opener.
 	for _, s := range n.Links.allParents() {
 		if !s.Trail().IsQuiet() {

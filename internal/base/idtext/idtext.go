@@ -12,7 +12,10 @@ func Digits(text string) string { return strings.ToLower(strings.ReplaceAll(text
 // EndsWith reports whether id ends with the digits of text. Short ids are the end of an id, because its start is a
 // timestamp, which many ids share.
 func EndsWith(id [16]byte, text string) bool {
-	return strings.HasSuffix(hex.EncodeToString(id[:]), Digits(text))
+	var all [2 * len(id)]byte // It stays on the stack, because a search compares every context of a node.
+	hex.Encode(all[:], id[:])
+	digits := Digits(text)
+	return len(digits) <= len(all) && string(all[len(all)-len(digits):]) == digits
 }
 
 // NotRunning returns the text of the error for an id that no running work has. A search that hides the work of other

@@ -38,6 +38,16 @@ type List struct {
 	Doubt string `cbor:"3,keyasint,omitempty"`
 }
 
+// A Context is what a [Filter] sees of a running context.
+type Context struct {
+	ID            identity.UUID
+	Actor, Opener identity.ActorID
+	IsCanceled    bool
+}
+
+// A Filter reports whether a search wants a context.
+type Filter func(Context) bool
+
 // The argument node of these functions is a *journal.Node.
 var (
 	// Find asks a registrar for the work of owner, or for all work if owner is empty. The error matches
@@ -45,6 +55,9 @@ var (
 	Find func(ctx context.Context, node any, owner string) (List, error)
 	// SetWaiting gives node the function that lists its waiting jobs. It must be called before node is served.
 	SetWaiting func(node any, waiting func() []Item)
+	// SetSearch gives node a func(limit int, Filter) (oldest []journal.Event, total int), which describes the oldest
+	// running contexts that pass a filter, and counts all that pass it. It must be called before node is served.
+	SetSearch func(node, search any)
 	// Queue returns the client with which node reaches the queue of the registrars. The first call makes it with
 	// create, which gets a journal.Bus. The node must be served.
 	Queue func(node any, create func(bus any, realm string) any) any
