@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -68,4 +69,17 @@ func TestCancel_namesTheScopeForTheWorkOfOthers(t *testing.T) {
 			t.Errorf("%s asks for a scope that the token has: %s", route, got)
 		}
 	}
+}
+
+func TestCancel_namesNoScopeToAJob(t *testing.T) {
+	slow(t)
+	w := newRegistered(t, Config{Tokens: people(t)})
+	b := w.serveLender(pool.Config{Name: "lender", Workers: 1, Owner: "alice", Calls: []string{"math"}}).borrow("", as("alice"))
+	for _, route := range []string{pathRuns, pathContexts} {
+		p := b.problem(b.do(http.MethodDelete, route+"/abcdef12", "", b.auth))
+		if p.Status != http.StatusNotFound || strings.Contains(p.Detail, "scope") {
+			t.Errorf("%s: got %+v, want an unknown id and no scope, which the token of a job cannot have", route, p)
+		}
+	}
+	b.finish("return")
 }

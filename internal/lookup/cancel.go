@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
@@ -79,7 +80,8 @@ func (c *Cancel) Stop(ctx context.Context, n *cluster.Node) (runs.Stopped, error
 	if isNotOwn(err) && c.Rights.Sees != "" {
 		err = ErrNotRunning // A refusal would reveal that the work exists.
 	}
-	lacksScope := c.checkToken != nil && c.Rights.Only != ""
+	isJob := grant.Of(ctx) != nil // The token of a job cannot have the scope cancel.
+	lacksScope := c.checkToken != nil && c.Rights.Only != "" && !isJob
 	isUnknownID := isNotFound(err) && journal.IsID(c.ID)
 	if lacksScope && isUnknownID {
 		// The search may have left out the work of other owners. The text is the same whether or not they have such work.
