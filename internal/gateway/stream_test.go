@@ -270,9 +270,19 @@ func TestLongGateway_timeoutsOfConnections(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 			return before == w.far.Stats()
 		})
+		// Frames are compared with the first one, because decoding all of them under the race detector can use up the
+		// client's timeout.
+		f := r.nextEvent()
+		if len(f.Value) != 100002 {
+			t.Fatalf("got %+v", f)
+		}
+		want := r.lines.Text()
 		for range 300 { // More than all buffers hold.
-			if f := r.next(); len(f.Value) != 100002 && f.Type != "heartbeat" {
-				t.Fatalf("got %+v", f)
+			if !r.lines.Scan() {
+				t.Fatalf("the stream was cut: %v", r.lines.Err())
+			}
+			if got := r.lines.Text(); got != want && got != `{"type":"heartbeat"}` {
+				t.Fatalf("got %.200s (%d bytes), and the error %v", got, len(got), r.lines.Err())
 			}
 		}
 		if err := w.end(); err == nil || !strings.Contains(err.Error(), "client did not read for 10s") {
