@@ -26,3 +26,13 @@ func TestOwnTargets_ignoresTheWorkOfOthers(t *testing.T) {
 		t.Errorf("bob gets %v, want only his own ids", err)
 	}
 }
+
+// Clients choose ids, so the jobs of several owners may share even a whole one.
+func TestOwnTargets_hidesAWholeIDThatOthersShare(t *testing.T) {
+	t.Parallel()
+	shared := &journal.AmbiguousError{IDs: []identity.UUID{{1}, {1}}, Matches: []string{"request of ann", "context of bob"}}
+	locate := func(string) ([]journal.Target, error) { return nil, shared }
+	if targets, err := OwnTargets("eve", nil, shared, locate); err != nil || len(targets) != 0 {
+		t.Errorf("eve gets %v, %v; want what an unknown id gives", targets, err)
+	}
+}
