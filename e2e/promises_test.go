@@ -154,7 +154,8 @@ func TestExec_behavesAsAShell(t *testing.T) {
 	s.wants(interrupted+`$node exec sh -- 'exec > >(trap "" INT TERM; touch sorts; exec sort); until [ -e sorts ]; do sleep 0.05; done;'`+hangs, 143, `stuck in step 3\n`)
 	s.wants(`rm hangs; id=$($node exec -d sh -- `+hangs+`); until [ -e hangs ]; do sleep 0.05; done; $node cancel $id; $node attach $id`, 1, `stuck in step 3\n.*canceled by carol`)
 
-	s.wants(`$node exec sh -- 'while :; do echo line; sleep 0.05; done' | head -1; exit ${PIPESTATUS[0]}`, 141, `^line\n$`)
+	// Without the trap, bash ignores a SIGINT that its sleep misses, and this pool waits minutes for the next signal.
+	s.wants(`$node exec sh -- 'trap exit INT; while :; do echo line; sleep 0.05; done' | head -1; exit ${PIPESTATUS[0]}`, 141, `^line\n$`)
 	work.prints(1, `"context canceled".*"canceller":"carol".*broken pipe`)
 
 	id := s.wants(`$node exec sh -- 'kill -9 $$'`, 137, `node explain (\w+)`)[1]
