@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -137,8 +138,13 @@ func cancelByNotification(c *tracedCancel) *tracedCancel {
 		return resp.Body
 	}
 	progress := post(`"id": 99, "method": "tools/call", "params": {"name": "countdown", "_meta": {"progressToken": "p"}}`)
-	_, err := progress.Read(make([]byte, 1))
-	c.check(err)
+	// A heartbeat comes before the job begins, so only its output shows that a cancel will reach a job.
+	events := bufio.NewReader(progress)
+	for line := ""; !strings.Contains(line, `"message":"1"`); {
+		var err error
+		line, err = events.ReadString('\n')
+		c.check(err)
+	}
 	const notification = `"method": "notifications/cancelled", "params": {"requestId": 99, "reason": %q, "_meta": {"traceparent": %q}}` //nolint:misspell // So MCP spells it.
 	post(fmt.Sprintf(notification, c.reason, c.traceparent()))
 	return c
