@@ -69,12 +69,12 @@ func keepWanted(events []Event, wants work.Filter) (kept []Event) {
 // serviceCheck returns a function that reports whether lists of work leave out the work of an actor. It remembers its
 // answers, because the check computes a hash, and one actor may have all contexts of a node.
 func (n *Node) serviceCheck() func(identity.ActorID) bool {
-	known := make(map[identity.UUID]bool)
+	known := make(map[identity.ActorID]bool)
 	return func(actor identity.ActorID) bool {
-		isService, ok := known[actor.UUID]
+		isService, ok := known[actor]
 		if !ok {
 			isService = n.IsService != nil && n.IsService(actor)
-			known[actor.UUID] = isService
+			known[actor] = isService
 		}
 		return isService
 	}
