@@ -53,7 +53,7 @@ type Node struct {
 	bus       Bus
 	realm     string
 	subjects  subjects
-	ring      *Ring[Event]
+	ring      eventRing
 	running   func(limit int) (oldest []Event, total int)
 	search    contextSearch      // See [work.SetSearch]. It may be nil.
 	waiting   func() []work.Item // Lists the jobs that wait for a worker. It may be nil.
@@ -83,6 +83,16 @@ type Node struct {
 	ballots map[identity.UUID]chan Vote
 }
 
+// An eventRing is a [Ring] of events. The interface saves each package that uses a [Node] from compiling that generic type.
+type eventRing interface {
+	All() []Entry[Event]
+	Digest(n, upTo uint64, size, routine int) (entries []Entry[Event], to uint64)
+	Last() uint64
+	Since(n uint64, limit int) News[Event]
+	addValue(e Event, routine bool)
+	importantAfter(n uint64) int
+}
+
 // NewNode returns the empty journal of a node.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
@@ -102,7 +112,7 @@ func (n *Node) Add(e *Event) {
 	e.Reason = clip(e.Reason)
 	e.Cause = clip(e.Cause)
 	e.OriginReason = clip(e.OriginReason)
-	n.ring.Add(e, e.isRoutine() || n.isExcess(e))
+	n.ring.addValue(*e, e.isRoutine() || n.isExcess(e))
 }
 
 // Events returns the events that are kept, in order.

@@ -43,6 +43,9 @@ func (r *Ring[T]) Add(value *T, routine bool) {
 	r.notify()
 }
 
+// addValue is Add for calls through an interface, where a pointer would move the caller's value to the heap.
+func (r *Ring[T]) addValue(value T, routine bool) { r.Add(&value, routine) }
+
 // Skip records that all values up to number n were missed. The ring drops older values, so that a
 // reader that is behind learns of the gap.
 func (r *Ring[T]) Skip(n uint64) {
