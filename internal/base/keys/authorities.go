@@ -22,15 +22,15 @@ type authority struct {
 
 // openAuthorities reads ca.crt for the first time.
 func openAuthorities(dir string) (*file[[]authority], error) {
-	f := &file[[]authority]{path: filepath.Join(dir, caFile)}
+	f := &file[[]authority]{source: source{path: filepath.Join(dir, caFile)}}
 	f.parse = func(text string) ([]authority, error) {
 		all := parseAuthorities([]byte(text))
 		if len(all) == 0 {
-			return nil, &Error{f.path, errors.New("it holds no certificate"), "it is the PEM text of the authority that has signed " + certFile}
+			return nil, &Error{f.source.path, errors.New("it holds no certificate"), "it is the PEM text of the authority that has signed " + certFile}
 		}
 		// The file is only read when it is needed, which may be weeks after it has changed.
-		changed := f.readAt
-		if info, err := os.Stat(f.path); err == nil && info.ModTime().After(changed) {
+		changed := f.source.readAt
+		if info, err := os.Stat(f.source.path); err == nil && info.ModTime().After(changed) {
 			changed = slices.MinFunc([]time.Time{info.ModTime(), time.Now()}, time.Time.Compare)
 		}
 		for _, old := range f.value {

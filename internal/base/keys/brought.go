@@ -18,7 +18,7 @@ type Brought struct{ pair *file[*tls.Certificate] }
 
 // OpenBrought reads a certificate with its intermediates, and its key. Both files are in PEM.
 func OpenBrought(certPath, keyPath string) (*Brought, error) {
-	f := &file[*tls.Certificate]{path: certPath, read: readCertificate}
+	f := &file[*tls.Certificate]{source: source{path: certPath, read: readCertificate}}
 	f.parse = func(text string) (*tls.Certificate, error) {
 		key, err := readText(keyPath, maxFile)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -63,7 +63,7 @@ func (b *Brought) Check() (*x509.Certificate, error) {
 	if err != nil {
 		return pair.Leaf, err
 	}
-	return pair.Leaf, checkDates(b.pair.path, pair.Leaf)
+	return pair.Leaf, checkDates(b.pair.source.path, pair.Leaf)
 }
 
 // checkDates returns an [*Error] unless cert, from the file at path, is valid now.

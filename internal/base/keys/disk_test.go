@@ -13,8 +13,8 @@ func TestInTime_waitsOnceForADiskThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int32
 		mended := make(chan struct{})
-		f := &file[string]{path: "key", parse: func(text string) (string, error) { return text, nil }}
-		f.read = func(string, int64) (string, error) {
+		f := &file[string]{source: source{path: "key"}, parse: func(text string) (string, error) { return text, nil }}
+		f.source.read = func(string, int64) (string, error) {
 			if reads.Add(1) == 1 {
 				return "old", nil
 			}

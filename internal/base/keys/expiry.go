@@ -21,12 +21,12 @@ func (t *TLS) Check(isPeer bool) error {
 	if err != nil {
 		return err
 	}
-	if err := checkDates(t.cert.path, own.Leaf); err != nil || !isPeer {
+	if err := checkDates(t.cert.source.path, own.Leaf); err != nil || !isPeer {
 		return err
 	}
 	if _, err := verify(t.chain(), t.pool(0)); err != nil {
 		hint := certFile + " must hold a certificate for servers, followed by those of intermediate authorities, and " + caFile + " that of the root authority; none may have expired"
-		return &Error{t.cert.path, fmt.Errorf("others would reject this certificate, issued by %q: %w", own.Leaf.Issuer, err), hint}
+		return &Error{t.cert.source.path, fmt.Errorf("others would reject this certificate, issued by %q: %w", own.Leaf.Issuer, err), hint}
 	}
 	return nil
 }

@@ -43,25 +43,18 @@ func (e *Error) Error() string { return fmt.Sprintf("keys: %s: %v", e.Path, e.Er
 // Unwrap returns what is wrong.
 func (e *Error) Unwrap() error { return e.Err }
 
-// A file caches the parsed contents of a file, and reads it again on demand, at most once per ReloadInterval. If
-// the file becomes unusable, the last good value stays in effect.
+// A file caches the parsed contents of a file. If the file becomes unusable, the last good value stays in effect.
 type file[T any] struct {
-	path  string
-	parse func(text string) (T, error)
-	read  func(path string, limit int64) (string, error) // If nil, readText.
+	source source
+	parse  func(text string) (T, error)
 
-	mu     sync.Mutex // guards all below
-	disk   diskAccess
-	readAt time.Time
-	own    *digest           // what lastReplaced said before that read
-	sum    [sha256.Size]byte // hash of the text that value was parsed from
-	value  T
-	err    error // why the latest read failed, or nil
+	mu    sync.Mutex // guards value, and what changes in source
+	value T
 }
 
 // open reads the file for the first time.
 func open[T any](dir, name string, parse func(text string) (T, error)) (*file[T], error) {
-	f := &file[T]{path: filepath.Join(dir, name), parse: parse}
+	f := &file[T]{source: source{path: filepath.Join(dir, name)}, parse: parse}
 	_, err := f.get()
 	return f, err
 }
@@ -70,44 +63,68 @@ func open[T any](dir, name string, parse func(text string) (T, error)) (*file[T]
 func (f *file[T]) get() (T, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	now, own := time.Now(), lastReplaced(f.path)
-	if f.readAt.IsZero() || now.Sub(f.readAt) >= ReloadInterval || own != f.own {
-		f.err = f.refresh() // It may use the time of the previous read.
-		f.readAt, f.own = now, own
-	}
-	return f.value, f.err
+	err := f.source.poll(func(text string) error {
+		value, err := f.parse(text)
+		if err == nil {
+			f.value = value
+		}
+		return err
+	})
+	return f.value, err
 }
 
-// refresh reads the file and parses it if its contents have changed. f.mu is held.
-func (f *file[T]) refresh() error {
-	text, err := f.text()
+// A source reads a file again on demand, at most once per ReloadInterval. It is not safe for concurrent use.
+type source struct {
+	path string
+	read func(path string, limit int64) (string, error) // If nil, readText.
+
+	disk   diskAccess
+	readAt time.Time
+	own    *digest           // what lastReplaced said before that read
+	sum    [sha256.Size]byte // hash of the text that was last accepted
+	err    error             // why the latest read failed, or nil
+}
+
+// poll calls refresh if a read is due. It returns the error of the latest read, if any.
+func (s *source) poll(accept func(text string) error) error {
+	now, own := time.Now(), lastReplaced(s.path)
+	if s.readAt.IsZero() || now.Sub(s.readAt) >= ReloadInterval || own != s.own {
+		s.err = s.refresh(accept) // It may use the time of the previous read.
+		s.readAt, s.own = now, own
+	}
+	return s.err
+}
+
+// refresh reads the file, and calls accept if its contents have changed.
+func (s *source) refresh(accept func(text string) error) error {
+	text, err := s.text()
 	if err != nil {
 		return err
 	}
 	sum := sha256.Sum256([]byte(text))
-	if sum == f.sum {
+	if sum == s.sum {
 		return nil
 	}
-	value, err := f.parse(text)
+	err = accept(text)
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e // It already has a more specific hint.
 	}
 	if err != nil {
-		return &Error{f.path, err, "write the file anew: tandem keys new makes one that works"}
+		return &Error{s.path, err, "write the file anew: tandem keys new makes one that works"}
 	}
-	f.sum, f.value = sum, value
+	s.sum = sum
 	return nil
 }
 
-// text reads the file. Only the first read may take any time, because no request waits for that one. f.mu is held.
-func (f *file[T]) text() (string, error) {
-	if f.read == nil {
-		f.read = readText
+// text reads the file. Only the first read may take any time, because no request waits for that one.
+func (s *source) text() (string, error) {
+	if s.read == nil {
+		s.read = readText
 	}
-	if f.readAt.IsZero() {
-		return f.read(f.path, maxFile)
+	if s.readAt.IsZero() {
+		return s.read(s.path, maxFile)
 	}
-	return inTime(&f.disk, f.read, f.path, maxFile)
+	return inTime(&s.disk, s.read, s.path, maxFile)
 }
 
 // stat describes a file, and fails if it is larger than limit or accessible to all users of this host. Certificates are
