@@ -161,7 +161,7 @@ type Gateway struct {
 	parents parent.Watcher
 	origins *grant.Checker
 	awaited runs.MemberCache
-	keys    keyTable[answer]
+	keys    keyTable
 	memory  budget.Memory // bytes for bodies
 	outputs budget.Quota  // bytes for large results and frames of runs
 	sends   budget.Quota  // requests that send messages

@@ -18,10 +18,10 @@ var (
 	errKeyFull    = errors.New("running requests fill the table")
 )
 
-// A keyTable holds the answers, of type A, to requests with an Idempotency-Key, so that a repeated request runs nothing
+// A keyTable holds the answers to requests with an Idempotency-Key, so that a repeated request runs nothing
 // twice. When it is full, the owner with the largest share loses their oldest answer. So one owner cannot make another's
 // work run twice by filling the table. Entries of running requests are never evicted.
-type keyTable[A any] struct {
+type keyTable struct {
 	Max, MaxBytes int
 
 	mu    sync.Mutex // guards the fields below
@@ -38,22 +38,22 @@ type ownedKey struct{ Owner, Text string }
 type keyUsage struct{ count, bytes int }
 
 // A keyAttempt is a request with a key.
-type keyAttempt[A any] struct {
+type keyAttempt struct {
 	key     ownedKey
 	request [sha256.Size]byte // hash of the request
 	at      time.Time         // when the request ended, or else when it began
-	answer  *A                // nil while the request runs
+	answer  *answer           // nil while the request runs
 	size    int
 }
 
 // Begin returns the stored answer for id. If there is none, it returns nil; the caller then runs the request and calls
 // End.
-func (k *keyTable[A]) Begin(id ownedKey, request [sha256.Size]byte, now time.Time) (*A, error) {
+func (k *keyTable) Begin(id ownedKey, request [sha256.Size]byte, now time.Time) (*answer, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.expire(now)
 	if e, ok := k.all[id]; ok {
-		a := e.Value.(*keyAttempt[A])
+		a := e.Value.(*keyAttempt)
 		switch {
 		case a.request != request:
 			return nil, errKeyReused
@@ -68,22 +68,22 @@ func (k *keyTable[A]) Begin(id ownedKey, request [sha256.Size]byte, now time.Tim
 	if k.all == nil {
 		k.all, k.kept = make(map[ownedKey]*list.Element), make(map[string]keyUsage)
 	}
-	k.all[id] = k.order.PushBack(&keyAttempt[A]{key: id, request: request, at: now})
+	k.all[id] = k.order.PushBack(&keyAttempt{key: id, request: request, at: now})
 	return nil, nil
 }
 
-// End stores the answer to a request for which Begin returned nil. Its size is at most MaxBytes. If answer is nil, the
+// End stores the answer to a request for which Begin returned nil. Its size is at most MaxBytes. If kept is nil, the
 // key can be used again.
-func (k *keyTable[A]) End(id ownedKey, answer *A, size int, now time.Time) {
+func (k *keyTable) End(id ownedKey, kept *answer, size int, now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	e := k.all[id]
-	if answer == nil {
+	if kept == nil {
 		k.forget(e)
 		return
 	}
-	a := e.Value.(*keyAttempt[A])
-	a.answer = answer
+	a := e.Value.(*keyAttempt)
+	a.answer = kept
 	a.size = size
 	a.at = now
 	k.order.MoveToBack(e)
@@ -95,11 +95,11 @@ func (k *keyTable[A]) End(id ownedKey, answer *A, size int, now time.Time) {
 
 // HasText reports whether any owner has a key with that text, and with an answer that matches. The answer is nil while
 // its request runs.
-func (k *keyTable[A]) HasText(text string, matches func(*A) bool) bool {
+func (k *keyTable) HasText(text string, matches func(*answer) bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, e := range k.all {
-		if id.Text == text && matches(e.Value.(*keyAttempt[A]).answer) {
+		if id.Text == text && matches(e.Value.(*keyAttempt).answer) {
 			return true
 		}
 	}
@@ -107,10 +107,10 @@ func (k *keyTable[A]) HasText(text string, matches func(*A) bool) bool {
 }
 
 // expire drops the answers that are too old at now.
-func (k *keyTable[A]) expire(now time.Time) {
-	for e := k.order.Front(); e != nil && now.Sub(e.Value.(*keyAttempt[A]).at) >= keyTTL; {
+func (k *keyTable) expire(now time.Time) {
+	for e := k.order.Front(); e != nil && now.Sub(e.Value.(*keyAttempt).at) >= keyTTL; {
 		next := e.Next()
-		if e.Value.(*keyAttempt[A]).answer != nil { // A request that still runs keeps its key.
+		if e.Value.(*keyAttempt).answer != nil { // A request that still runs keeps its key.
 			k.forget(e)
 		}
 		e = next
@@ -119,13 +119,13 @@ func (k *keyTable[A]) expire(now time.Time) {
 
 // evict drops the oldest answer of the owner with the highest weight. It reports false if there is no answer. weight
 // picks what is scarce: the number of answers or their bytes. k.mu must be held.
-func (k *keyTable[A]) evict(weight func(keyUsage) int) bool {
+func (k *keyTable) evict(weight func(keyUsage) int) bool {
 	most := 0
 	for _, u := range k.kept {
 		most = max(most, weight(u))
 	}
 	for e := k.order.Front(); e != nil; e = e.Next() {
-		if a := e.Value.(*keyAttempt[A]); a.answer != nil && weight(k.kept[a.key.Owner]) == most {
+		if a := e.Value.(*keyAttempt); a.answer != nil && weight(k.kept[a.key.Owner]) == most {
 			k.forget(e)
 			return true
 		}
@@ -135,8 +135,8 @@ func (k *keyTable[A]) evict(weight func(keyUsage) int) bool {
 
 // forget removes the attempt in e, so that its key can be used again. Only an attempt with an answer counts in its
 // owner's keyUsage. k.mu must be held.
-func (k *keyTable[A]) forget(e *list.Element) {
-	a := k.order.Remove(e).(*keyAttempt[A])
+func (k *keyTable) forget(e *list.Element) {
+	a := k.order.Remove(e).(*keyAttempt)
 	delete(k.all, a.key)
 	if a.answer != nil {
 		k.add(a.key.Owner, -1, -a.size)
@@ -144,7 +144,7 @@ func (k *keyTable[A]) forget(e *list.Element) {
 }
 
 // add adds count answers and their bytes to the keyUsage of owner. Both are negative for a removal. k.mu must be held.
-func (k *keyTable[A]) add(owner string, count, bytes int) {
+func (k *keyTable) add(owner string, count, bytes int) {
 	u := k.kept[owner]
 	k.kept[owner] = keyUsage{u.count + count, u.bytes + bytes}
 	k.bytes += bytes
@@ -154,12 +154,12 @@ func (k *keyTable[A]) add(owner string, count, bytes int) {
 }
 
 // Kept returns the answer that is kept for a key, or nil.
-func (k *keyTable[A]) Kept(id ownedKey, request [sha256.Size]byte, now time.Time) *A {
+func (k *keyTable) Kept(id ownedKey, request [sha256.Size]byte, now time.Time) *answer {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.expire(now)
-	if e, ok := k.all[id]; ok && e.Value.(*keyAttempt[A]).request == request {
-		return e.Value.(*keyAttempt[A]).answer
+	if e, ok := k.all[id]; ok && e.Value.(*keyAttempt).request == request {
+		return e.Value.(*keyAttempt).answer
 	}
 	return nil
 }
