@@ -85,10 +85,10 @@ func checkRealm(has, wanted string) error {
 // runs. Like runs from a backup, these do not start until an operator releases them.
 func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, err error) {
 	// The tables must exist already. transact would create them, even in a database that was named by mistake.
-	if err := a.withConnection(ctx, commandTimeout, func(db executor) error { return needTables(ctx, db) }); err != nil {
+	if err := withConnection(ctx, a, commandTimeout, func(db executor) error { return needTables(ctx, db) }); err != nil {
 		return 0, err
 	}
-	err = a.transact(ctx, func(tx executor) error {
+	err = transact(ctx, a, func(tx executor) error {
 		if _, err := tx.Exec(ctx, `UPDATE tandem_meta SET cluster = ARRAY[$1::text]`, fingerprint); err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, er
 
 // CheckUnused returns an error that matches [ErrInUse] if a registrar serves the queue of a database. It changes nothing.
 func CheckUnused(ctx context.Context, a *Address) error {
-	return a.withConnection(ctx, commandTimeout, func(db executor) error {
+	return withConnection(ctx, a, commandTimeout, func(db executor) error {
 		var hasTables, isInUse bool
 		if err := db.Query(ctx, `SELECT to_regclass('tandem_term') IS NOT NULL`).Scan(&hasTables); err != nil || !hasTables {
 			return err

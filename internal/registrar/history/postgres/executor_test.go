@@ -52,7 +52,7 @@ func TestExecutor_P10SetsOnlyItsTransaction(t *testing.T) {
 	a := address(t, pgtest.URL(t)+"%20-cdefault_transaction_isolation%3Dserializable")
 	const sql = `SELECT concat_ws(' ', current_setting('transaction_isolation'), current_setting('enable_seqscan'), EXISTS (TABLE pg_prepared_statements))`
 	var during, after string
-	check(t, a.withConnection(t.Context(), testkit.Timeout, func(db executor) error {
+	check(t, withConnection(t.Context(), a, testkit.Timeout, func(db executor) error {
 		return errors.Join(db.Query(t.Context(), sql).Scan(&during), db.conn.QueryRow(t.Context(), sql).Scan(&after))
 	}))
 	if during != "read committed off t" || after != "serializable on t" {

@@ -37,7 +37,7 @@ func (s *Store) useURL(text string) error {
 	}
 	ctx, stop := context.WithTimeout(s.life, commandTimeout)
 	defer stop()
-	err = next.withConnection(ctx, s.cfg.Timeout, func(db executor) error {
+	err = withConnection(ctx, next, s.cfg.Timeout, func(db executor) error {
 		// This registrar never saw a commit, so the tables may not exist yet. Connecting is then all that is tested.
 		if s.seen.last() == 0 {
 			return nil

@@ -15,7 +15,7 @@ import (
 func openUnpruned(t *testing.T, cfg Config) (s *Store, url string) {
 	t.Helper()
 	url = pgtest.URL(t)
-	check(t, address(t, url).transact(t.Context(), func(executor) error { return nil }))
+	check(t, transact(t.Context(), address(t, url), func(executor) error { return nil }))
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET tidy_at = now() + interval '50 minutes'`)
 	return open(t, url, cfg), url
 }

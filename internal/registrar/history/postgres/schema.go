@@ -111,7 +111,7 @@ SELECT count(*) FROM tandem_entries WHERE state = 'queued'`
 // Hold marks all unfinished runs of a database as restored from a backup. The queued ones may have run since the
 // backup, so they then wait for an operator's approval. Hold returns how many of them are queued.
 func Hold(ctx context.Context, a *Address) (queued int, err error) {
-	err = a.withConnection(ctx, commandTimeout, func(db executor) error {
+	err = withConnection(ctx, a, commandTimeout, func(db executor) error {
 		if err := needTables(ctx, db); err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func Hold(ctx context.Context, a *Address) (queued int, err error) {
 
 // withConnection opens a connection for a one-off task such as a command, calls use with it, and closes it. timeout is
 // for connecting to each host. Errors get the name of the database.
-func (a *Address) withConnection(ctx context.Context, timeout time.Duration, use func(executor) error) error {
+func withConnection(ctx context.Context, a *Address, timeout time.Duration, use func(executor) error) error {
 	conn, err := pgx.ConnectConfig(ctx, a.config(ctx, commandName, timeout))
 	if err == nil {
 		defer closeConn(conn)

@@ -68,7 +68,7 @@ func TestMigrate_P9_indexesALargeTableAfterwards(t *testing.T) {
 		INSERT INTO tandem_entries (id, version, kind, account, head, reason)
 		SELECT gen_random_uuid(), 1, 'filler', '', '', repeat('x', 1500) FROM generate_series(1, 1000);
 		DELETE FROM tandem_entries WHERE kind = 'filler'`)
-	check(t, address(t, url).withConnection(t.Context(), testkit.Timeout, func(db executor) error { return needTables(t.Context(), db) }))
+	check(t, withConnection(t.Context(), address(t, url), testkit.Timeout, func(db executor) error { return needTables(t.Context(), db) }))
 	const indexes = `SELECT count(*) FROM pg_index WHERE indrelid = 'tandem_entries'::regclass AND indisvalid
 		AND indexrelid::regclass::text LIKE 'tandem_sorted_%'`
 	if got := pgtest.Exec(t, url, indexes); got != "0" {

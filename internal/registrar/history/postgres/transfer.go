@@ -65,7 +65,7 @@ type Source func(yield func(*store.Entry) error) (store.Backup, error)
 // ones, which may have run since, wait for an operator to release them. If the database has entries, it fails unless
 // replace is set. Then kept is the table that has them now. After an error nothing has changed.
 func Restore(ctx context.Context, a *Address, from Source, replace bool) (b store.Backup, kept string, err error) {
-	err = a.transact(ctx, func(tx executor) (err error) {
+	err = transact(ctx, a, func(tx executor) (err error) {
 		var hasEntries bool
 		switch err := tx.Query(ctx, `SELECT EXISTS (TABLE tandem_entries)`).Scan(&hasEntries); {
 		case err != nil:
@@ -99,7 +99,7 @@ func Restore(ctx context.Context, a *Address, from Source, replace bool) (b stor
 // none runs twice. Once a registrar has used the database, its queue stays as it is, and only the queued runs that a
 // file adds or changes wait that way.
 func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing int, err error) {
-	err = a.transact(ctx, func(tx executor) (err error) {
+	err = transact(ctx, a, func(tx executor) (err error) {
 		var isUsed, hasQueue bool
 		if err := tx.Query(ctx, `SELECT used FROM tandem_meta`).Scan(&isUsed); err != nil {
 			return err
@@ -121,8 +121,8 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 
 // transact calls change in a transaction during which no registrar writes. It first creates or updates the tables. It
 // fails with [ErrInUse] while a registrar is the leader.
-func (a *Address) transact(ctx context.Context, change func(executor) error) error {
-	return a.withConnection(ctx, commandTimeout, func(db executor) error {
+func transact(ctx context.Context, a *Address, change func(executor) error) error {
+	return withConnection(ctx, a, commandTimeout, func(db executor) error {
 		if err := migrate(ctx, db, commandTimeout); err != nil {
 			return err
 		}
