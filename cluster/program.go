@@ -38,9 +38,9 @@ type Output struct {
 	_ [0]func()
 }
 
-// isProgram reports whether f is from [Program].
-func (f Func[Arg, Ret]) isProgram() bool {
-	return strings.HasSuffix(string(f), spread.ProgramSuffix) && is[*Arg, *Command]()
+// namesProgram reports whether the [Func] with that name is from [Program].
+func namesProgram[Arg any](name string) bool {
+	return strings.HasSuffix(name, spread.ProgramSuffix) && is[*Arg, *Command]()
 }
 
 // refusedProgram returns an endpoint with which no actor can be spawned.

@@ -37,8 +37,7 @@ import (
 // twice. After that, or at the deadline of ctx, the error matches [ErrUnreachable].
 // So give ctx a short timeout in a web request. The run may exist only if the error is an [*UnconfirmedError].
 func (f Func[Arg, Ret]) Queue(ctx context.Context, p *Portal, arg Arg, o RunOptions) (*Run[Ret], error) {
-	r := f.request(ctx, p, runapi.Queue).withOptions(&o).withArg(&arg)
-	return runOf[Ret](ctx, r.withID(o.ID))
+	return runOf[Ret](ctx, requestFor[Arg](ctx, p, string(f), runapi.Queue).withNewRun(&arg, &o))
 }
 
 // An UnconfirmedError says that [Func.Queue] has got no answer, so the run may exist, or may still appear. To make sure
@@ -57,12 +56,7 @@ func (e *UnconfirmedError) Unwrap() error { return e.Err }
 // FindRun returns the run with that whole id, which another process may have queued. The error matches [ErrNotFound] if
 // the history has no such run, or if the run is of another owner, name or endpoint. So id may come from a user.
 func (f Func[Arg, Ret]) FindRun(ctx context.Context, p *Portal, id string) (*Run[Ret], error) {
-	r := f.request(ctx, p, runapi.Find)
-	r.Run = parseRunID(id)
-	if r.err == nil && r.Run == (identity.UUID{}) {
-		return nil, runapi.Errorf(runapi.NotFound, "no run has the id %.40q: give a whole id, as Run.ID returns it", id)
-	}
-	return runOf[Ret](ctx, r)
+	return runOf[Ret](ctx, requestFor[Arg](ctx, p, string(f), runapi.Find).withExistingRun(id))
 }
 
 // runOf sends r, and returns the run that the answer names.

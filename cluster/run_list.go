@@ -21,7 +21,7 @@ type RunFilter struct {
 // A node lists only the runs of its [Config.Owner], so the error matches [ErrDenied] with the ctx of another owner's run.
 // An invalid filter is [ErrMisuse].
 func (f Func[Arg, Ret]) Runs(ctx context.Context, p *Portal, filter RunFilter) ([]RunInfo, error) {
-	return f.request(ctx, p, runapi.List).listRuns(ctx, filter)
+	return requestFor[Arg](ctx, p, string(f), runapi.List).listRuns(ctx, filter)
 }
 
 // listRuns sends r once for each page.

@@ -27,17 +27,17 @@ type runRequest struct {
 	err     error        // The first mistake in building it, which send returns.
 }
 
-// request begins a request about f at p.
-func (f Func[Arg, Ret]) request(ctx context.Context, p *Portal, op runapi.Op) *runRequest {
-	if f.isProgram() {
-		return newRunRequest(ctx, p, op, strings.TrimSuffix(string(f), spread.ProgramSuffix), true)
+// requestFor begins a request about the [Func] with that name at p.
+func requestFor[Arg any](ctx context.Context, p *Portal, name string, op runapi.Op) *runRequest {
+	if namesProgram[Arg](name) {
+		return newRunRequest(ctx, p, op, strings.TrimSuffix(name, spread.ProgramSuffix), true)
 	}
-	return newRunRequest(ctx, p, op, string(f), false)
+	return newRunRequest(ctx, p, op, name, false)
 }
 
 // callBackend is [Func.Call] for a client or a program.
-func (f Func[Arg, Ret]) callBackend(ctx context.Context, p *Portal, arg Arg) (ret Ret, err error) {
-	err = f.request(ctx, p, runapi.Call).withArg(&arg).sendForResult(ctx, &ret)
+func callBackend[Ret, Arg any](ctx context.Context, p *Portal, name string, arg Arg) (ret Ret, err error) {
+	err = requestFor[Arg](ctx, p, name, runapi.Call).withArg(&arg).sendForResult(ctx, &ret)
 	return ret, err
 }
 
@@ -87,6 +87,20 @@ func (r *runRequest) withOptions(o *RunOptions) *runRequest {
 	if r.err == nil {
 		r.options = o
 		r.Options, r.err = o.plain()
+	}
+	return r
+}
+
+// withNewRun describes the run that r queues. arg points to its argument.
+func (r *runRequest) withNewRun(arg any, o *RunOptions) *runRequest {
+	return r.withOptions(o).withArg(arg).withID(o.ID)
+}
+
+// withExistingRun makes r a request about the run with that whole id.
+func (r *runRequest) withExistingRun(id string) *runRequest {
+	r.Run = parseRunID(id)
+	if r.err == nil && r.Run == (identity.UUID{}) {
+		r.err = runapi.Errorf(runapi.NotFound, "no run has the id %.40q: give a whole id, as Run.ID returns it", id)
 	}
 	return r
 }

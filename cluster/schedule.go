@@ -26,20 +26,20 @@ type ScheduleInfo struct {
 // default owner. On a joined machine, the servers' file keys/owners must allow any other owner, as it does in a new
 // cluster; otherwise the error matches [ErrDenied].
 func (f Func[Arg, Ret]) Schedule(ctx context.Context, p *Portal, name string, arg Arg, s Schedule) error {
-	_, err := f.request(ctx, p, runapi.PutSchedule).withName(name).withSchedule(&s).withArg(&arg).send(ctx)
+	_, err := requestFor[Arg](ctx, p, string(f), runapi.PutSchedule).withName(name).withSchedule(&s).withArg(&arg).send(ctx)
 	return err
 }
 
 // Unschedule removes a schedule. Its runs go on. The error matches [ErrNotFound] unless [Func.Schedules] lists the name.
 func (f Func[Arg, Ret]) Unschedule(ctx context.Context, p *Portal, name string) error {
-	_, err := f.request(ctx, p, runapi.RemoveSchedule).withName(name).send(ctx)
+	_, err := requestFor[Arg](ctx, p, string(f), runapi.RemoveSchedule).withName(name).send(ctx)
 	return err
 }
 
 // Schedules returns the owner's schedules of this endpoint at the name of p, sorted by name. One that the endpoint
 // declares is named ACTOR/ENDPOINT.
 func (f Func[Arg, Ret]) Schedules(ctx context.Context, p *Portal) ([]ScheduleInfo, error) {
-	return f.request(ctx, p, runapi.ListSchedules).listSchedules(ctx)
+	return requestFor[Arg](ctx, p, string(f), runapi.ListSchedules).listSchedules(ctx)
 }
 
 // PauseSchedule keeps a schedule from queuing runs, or lets it do so again. Its runs go on, and no tick is made up.
@@ -48,13 +48,13 @@ func (f Func[Arg, Ret]) PauseSchedule(ctx context.Context, p *Portal, name strin
 	if paused {
 		op = runapi.PauseSchedule
 	}
-	_, err := f.request(ctx, p, op).withName(name).send(ctx)
+	_, err := requestFor[Arg](ctx, p, string(f), op).withName(name).send(ctx)
 	return err
 }
 
 // RunSchedule queues a run of a schedule now. If one waits already, or has its Unique text, it returns that.
 func (f Func[Arg, Ret]) RunSchedule(ctx context.Context, p *Portal, name string) (*Run[Ret], error) {
-	return runOf[Ret](ctx, f.request(ctx, p, runapi.RunSchedule).withName(name))
+	return runOf[Ret](ctx, requestFor[Arg](ctx, p, string(f), runapi.RunSchedule).withName(name))
 }
 
 func (r *runRequest) withName(schedule string) *runRequest {

@@ -27,7 +27,7 @@ import (
 // The message outlasts ctx, and the endpoint that has sent it. A cancel or a failure of the sending actor or singleton
 // cancels it, but not if that is only drained, moved or idle, or ends after its turn.
 func (f Func[Arg, Ret]) Send(ctx context.Context, p *Portal, arg Arg) (err error) {
-	peer, err := p.receiver(string(f), f.isProgram())
+	peer, err := p.receiver(string(f), namesProgram[Arg](string(f)))
 	if err != nil {
 		return err
 	}

@@ -41,10 +41,10 @@ type LocalCall struct {
 	changed chan struct{}
 
 	// These fields are written with host.localCalls.mu held.
-	child    atomic.Pointer[Child] // nil until it expands.
-	result   []byte                // Once it has returned, this belongs to the caller.
-	index    int32                 // Index in host.localCalls.all.
-	returned atomic.Bool           // It has ended without sides.
+	child    atomic.Pointer[Side] // The child's side; nil until the call expands.
+	result   []byte               // Once it has returned, this belongs to the caller.
+	index    int32                // Index in host.localCalls.all.
+	returned atomic.Bool          // It has ended without sides.
 }
 
 // localCalls are the calls of a node that have neither returned nor expanded. MaxTasks bounds them.
@@ -100,7 +100,7 @@ func (c *LocalCall) Run(label stacks.Label, e *Endpoint, t *mailbox.Turn, arg []
 	c.label.Store(uint64(label))
 	// If the call has expanded already, makeSides may have found no label to copy.
 	if s := c.child.Load(); s != nil {
-		s.label.Store(uint64(label))
+		s.AsChild().label.Store(uint64(label))
 	}
 	var result []byte
 	shutdown.Guard(func() (err error) {
@@ -199,14 +199,14 @@ func (h *Host) ExpandAll() {
 // expand creates the call's sides if it has none, and returns the child.
 func (c *LocalCall) expand() *Child {
 	if s := c.child.Load(); s != nil {
-		return s
+		return s.AsChild()
 	}
 	c.host.localCalls.mu.Lock()
 	defer c.host.localCalls.mu.Unlock()
 	if c.child.Load() == nil {
 		c.makeSides()
 	}
-	return c.child.Load()
+	return c.child.Load().AsChild()
 }
 
 // makeSides creates a parent and a child in the call's current state. host.localCalls.mu is held.
@@ -229,7 +229,7 @@ func (c *LocalCall) makeSides() {
 		h.Here.Enter(&parent.Side, &child.Side)
 		child.Begin() // It cannot fail, see owner.IsEnding.
 	}
-	c.child.Store(child)
+	c.child.Store(&child.Side)
 	child.label.CompareAndSwap(0, c.label.Load()) // Run may have stored the label since the line above.
 	if c.keeps.Load() {
 		child.KeepResult()
@@ -241,7 +241,7 @@ func (c *LocalCall) makeSides() {
 func (c *LocalCall) KeepResult() {
 	c.keeps.Store(true)
 	if s := c.child.Load(); s != nil { // Otherwise makeSides finds the flag.
-		s.KeepResult()
+		s.AsChild().KeepResult()
 	}
 }
 

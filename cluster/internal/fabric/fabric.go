@@ -140,12 +140,12 @@ func (f *Fabric) Attach(ctx context.Context, node identity.NodeID, log *slog.Log
 	}
 	dial.TLS, dial.Certificates = f.TLS.Client(), &f.TLS
 	ctx = fitness.WithPolicy(ctx, fitness.Policy{Moves: true, Realm: fitness.Realm(f.Realm)})
-	d, err := f.dial(ctx, dial)
+	d, err := dialNATS(ctx, dial, f.Uplink)
 	if err != nil {
 		return nil, nil, err
 	}
 	dial.Name = discovery.ConnectionPrefix + node.UUID.String()
-	c, err := f.dial(ctx, dial)
+	c, err := dialNATS(ctx, dial, f.Uplink)
 	if err != nil {
 		return nil, nil, shutdown.Join(err, d.Close())
 	}

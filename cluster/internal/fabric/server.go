@@ -37,18 +37,19 @@ func OpenAtServer(ctx context.Context, r membership.Request) (*Fabric, error) {
 	return f, nil
 }
 
-// dial connects to NATS. A refusal matches [fault.ErrDenied], and the lack of an answer [fault.ErrUnreachable].
-func (f *Fabric) dial(ctx context.Context, cfg transport.DialConfig) (*transport.NATS, error) {
+// dialNATS connects to NATS. uplink may be nil. A refusal matches [fault.ErrDenied], and the lack of an answer
+// [fault.ErrUnreachable].
+func dialNATS(ctx context.Context, cfg transport.DialConfig, uplink *membership.Uplink) (*transport.NATS, error) {
 	bus, err := transport.Dial(ctx, cfg)
-	for f.Uplink != nil && isOutOfDate(err) && sleep.For(ctx, RetryPause) == nil {
+	for uplink != nil && isOutOfDate(err) && sleep.For(ctx, RetryPause) == nil {
 		bus, err = transport.Dial(ctx, cfg)
 	}
-	if errors.Is(err, transport.ErrRefused) && f.Uplink != nil && f.Uplink.RejoinIfExpired(ctx) {
+	if errors.Is(err, transport.ErrRefused) && uplink != nil && uplink.RejoinIfExpired(ctx) {
 		bus, err = transport.Dial(ctx, cfg)
 	}
 	switch {
-	case err != nil && f.Uplink != nil:
-		return nil, f.Uplink.Explain(ctx, err)
+	case err != nil && uplink != nil:
+		return nil, uplink.Explain(ctx, err)
 	case errors.Is(err, transport.ErrRefused), errors.As(err, new(x509.UnknownAuthorityError)):
 		return nil, usererr.Mark(err, fault.ErrDenied)
 	case errors.Is(err, context.DeadlineExceeded):
