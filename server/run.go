@@ -57,7 +57,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 		p.save(c.Dir, log)
 		return nil
 	}
-	cfg.Await = func(ctx context.Context, n *runner.Node) error {
+	cfg.Await = func(ctx context.Context, n runner.ReadyNode) error {
 		s.node = n.Cluster()
 		if err := s.awaitQueue(ctx, node.JoinTimeout, log); err != nil {
 			return err

@@ -82,7 +82,7 @@ func (j *joinFlags) runMachine(cmd *cobra.Command, machine joiner.Config, ready 
 	j.node.FixCluster()
 	return j.node.Run(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context, cfg runner.Config) error {
 		m.ExpectsServer = cmd.Flags().Changed("join-timeout") || cfg.JoinTimeout != joiner.NodeDefaults().JoinTimeout
-		cfg.Ready = func(*runner.Node) error {
+		cfg.Ready = func(runner.ReadyNode) error {
 			ready(cfg, m.URLs())
 			return nil
 		}

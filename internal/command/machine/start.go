@@ -218,7 +218,7 @@ func (s *starter) runPlain(cmd *cobra.Command) error {
 	}
 	return s.node.Run(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context, cfg runner.Config) error {
 		cfg.Notes.IgnoresName = cfg.Name == generatedName()
-		cfg.Ready = func(*runner.Node) error {
+		cfg.Ready = func(runner.ReadyNode) error {
 			s.logServing(cfg, cfg.URL)
 			return nil
 		}
@@ -268,7 +268,7 @@ func (s *starter) runAtServer(cmd *cobra.Command, dir string) error {
 	s.node.UseServerKeys(enroll.KeysIn(dir))
 	s.node.FixCluster()
 	return s.node.Run(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context, cfg runner.Config) error {
-		cfg.Ready = func(*runner.Node) error {
+		cfg.Ready = func(runner.ReadyNode) error {
 			s.logServing(cfg, "tls://"+addr)
 			return nil
 		}

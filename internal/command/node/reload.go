@@ -122,7 +122,7 @@ func isSameVersion(a, b os.FileInfo) bool {
 }
 
 // run carries out reloads, one after the other, until ctx is done.
-func (l *reloader) run(ctx context.Context, n *runner.Node) {
+func (l *reloader) run(ctx context.Context, n runner.ReadyNode) {
 	defer l.watcher.End(nil, false)
 	var ticks, codeTicks <-chan time.Time
 	if l.base.watchesCode {
@@ -171,7 +171,7 @@ func (l *reloader) run(ctx context.Context, n *runner.Node) {
 
 // reload reads and applies the settings. With replaceAll, as after SIGUSR2, it also imports the apps again, and replaces
 // the workers of unchanged pools. If applied is false, nothing has changed.
-func (l *reloader) reload(ctx context.Context, n *runner.Node, replaceAll bool) (applied bool, err error) {
+func (l *reloader) reload(ctx context.Context, n runner.ReadyNode, replaceAll bool) (applied bool, err error) {
 	var found loadedCode
 	reading, stop := ctx, func() {}
 	if l.base.watchesCode {

@@ -84,7 +84,7 @@ func (l *reloader) pin(o *options, found loadedCode) (err error) {
 }
 
 // prepareCode pins the pools of next, and looks for the errors in their code that a change of pools would not show.
-func (l *reloader) prepareCode(ctx context.Context, next *options, found loadedCode, n *runner.Node) error {
+func (l *reloader) prepareCode(ctx context.Context, next *options, found loadedCode, n runner.ReadyNode) error {
 	if err := l.pin(next, found); err != nil {
 		return err
 	}

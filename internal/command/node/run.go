@@ -63,7 +63,7 @@ func (o *options) becomeChild() error {
 		return cli.Errorf(cli.Usage, "leave out --child", "--child: %w", err)
 	}
 	report := answerWith[childReady](answer)
-	o.Ready = func(n *runner.Node) error {
+	o.Ready = func(n runner.ReadyNode) error {
 		return report(childReady{Name: n.Cluster().ID().Name, PID: os.Getpid(), URL: n.GatewayURL()})
 	}
 	o.ShouldDrain = nil // The parent sends SIGTERM after Ctrl-C, which must be quick.

@@ -225,7 +225,7 @@ func (s *supervised) export(gateway string) error {
 }
 
 // nodeIsReady prints the addresses when the last node has called it.
-func (s *supervised) nodeIsReady(*runner.Node) error {
+func (s *supervised) nodeIsReady(runner.ReadyNode) error {
 	if s.starting.Add(-1) > 0 {
 		return nil
 	}

@@ -30,12 +30,12 @@ func (p Program) run(ctx context.Context, cfg runner.Config, probesAddr string) 
 	s := newSources(cfg.Logger, stop)
 	defer s.close()
 
-	var node *runner.Node // It is read after RunNode has returned.
+	var node runner.ReadyNode // It is read after RunNode has returned.
 	unwatchAbort := func() {}
 	cfg.ShouldDrain = func(context.Context) bool { return true }
 	cfg.BeforeDrain = s.drain
 	cfg.BeforeClose = s.close
-	cfg.Reload = func(running context.Context, n *runner.Node) {
+	cfg.Reload = func(running context.Context, n runner.ReadyNode) {
 		node = n
 		unwatchAbort = afterClose(cfg.Abort, n.Cluster().Abort)
 		health.fail("the setup of the service has not returned")
@@ -62,7 +62,7 @@ func (p Program) run(ctx context.Context, cfg runner.Config, probesAddr string) 
 }
 
 // setUp calls the setup of p, and reports whether the service shall run. running is done when the node must stop.
-func (p Program) setUp(running context.Context, s *sources, n *runner.Node) bool {
+func (p Program) setUp(running context.Context, s *sources, n runner.ReadyNode) bool {
 	if p.Setup == nil {
 		return true
 	}

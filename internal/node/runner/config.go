@@ -38,10 +38,10 @@ type Config struct {
 	Logger *slog.Logger
 
 	// Ready is called once, when the node takes work. An error stops the node. It may be nil.
-	Ready func(*Node) error
+	Ready func(ReadyNode) error
 	// Reload is called after Ready, and may update the workload of the node until ctx is done. The node begins to stop only
 	// when Reload has returned. It may be nil.
-	Reload func(ctx context.Context, n *Node)
+	Reload func(ctx context.Context, n ReadyNode)
 	// Hold is called before each job, and may delay it until a reload has ended. It may be nil.
 	Hold func(context.Context) error
 }

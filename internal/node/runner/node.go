@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/large"
+	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/job/runs/succession"
@@ -44,6 +45,18 @@ type Node struct {
 	mu       sync.Mutex          // guards what follows, and keeps the descriptions in order
 	workload Workload            // what the pools run now
 	policy   enroll.PolicyNotice // what the servers have last said of the machine
+}
+
+// A ReadyNode is a [Node] that takes work, as the callbacks of its [Config] see it. The interface saves each package that
+// uses a Config from compiling the generic types of pools, runs and the gateway.
+type ReadyNode interface {
+	Cluster() *cluster.Node
+	GatewayURL() string
+	Health() error
+	Logger() *slog.Logger
+	TryKey(ctx context.Context, name string, cfg pool.Config) error
+	UpdatePools(ctx context.Context, w Workload, replace ...string) (changes []string, applied bool, err error)
+	UpdateTools(ctx context.Context, w Workload) error
 }
 
 // An Uplink is a node's way to the servers of its cluster. It is zero in a cluster without a server.

@@ -39,7 +39,7 @@ type Config struct {
 	// Ready is called once, when all parts run. state makes tokens. An error stops the server. It may be nil.
 	Ready func(self enroll.Server, state *enroll.State) error
 	// Await is called after Ready, and delays the Ready of the node. ctx ends when the server stops. It may be nil.
-	Await func(ctx context.Context, n *runner.Node) error
+	Await func(ctx context.Context, n runner.ReadyNode) error
 
 	given *givenIdentity // The first call of Complete sets it.
 }

@@ -99,7 +99,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	defer stopServing()
 	s.cfg.Registrar.Abort = cfg.Abort
 	ready := cfg.Ready
-	cfg.Ready = func(n *runner.Node) error {
+	cfg.Ready = func(n runner.ReadyNode) error {
 		if err := s.announce(serving, n.GatewayURL()); err != nil {
 			return err
 		}

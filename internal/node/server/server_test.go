@@ -24,10 +24,10 @@ import (
 const anyPort = "127.0.0.1:0"
 
 // start runs a node until the test ends, and returns it when it is ready.
-func start(t *testing.T, cfg runner.Config, run func(context.Context, runner.Config) error) *runner.Node {
+func start(t *testing.T, cfg runner.Config, run func(context.Context, runner.Config) error) runner.ReadyNode {
 	t.Helper()
-	ready := make(chan *runner.Node, 1)
-	cfg.Ready = func(n *runner.Node) error {
+	ready := make(chan runner.ReadyNode, 1)
+	cfg.Ready = func(n runner.ReadyNode) error {
 		ready <- n
 		return nil
 	}
