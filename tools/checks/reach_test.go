@@ -15,12 +15,16 @@ func TestTypes_reachNoCostlyGenericTypes(t *testing.T) {
 	const parent, child = "cluster.Parent[", "cluster.Child["
 	rules := []struct{ common, costly, holder string }{ // The holder does reach the costly type.
 		{"cluster.Node", "spread.backlog", "internal/base/spread.Dispatcher"},
+		{"cluster.Node", "transport.watchedConn", "transport.NATS"},
+		{"journal.Node", "journal.Ring[", "journal.Collector"},
 		{"journal.Node", "fairbox.Box[", "internal/base/fairbox.Box"},
 		{"internal/gateway.Gateway", "mcp.ServerSession", "internal/gateway/mcpserver.Server"},
 		{"internal/job.Job", parent, "cluster.Task"},
 		{"internal/job/pool.Config", child, "cluster.Task"},
 		{"internal/job/runs.Reader", parent, "cluster.Task"},
 		{"internal/registrar/daemon.Config", "server.ipQueue[", "transport/broker.Broker"},
+		{"server.Config", "puddle.Pool[", "internal/registrar/history/postgres.Store"},
+		{"server.Server", child, "internal/node/runner.Node"},
 	}
 	var names []string
 	for _, r := range rules {
