@@ -34,7 +34,7 @@ func newServerGroup(t *testing.T, names string, flags ...string) *serverGroup {
 	l := newLoneTandem(t, "pools:\n  echo: {command: [echo], protocol: lines}\n"+keyPool("key", "one")).withHome()
 	helper, err := os.ReadFile("../worker/worker.py")
 	succeed(t, err)
-	writeSettings(t, filepath.Join(l.dir, "worker.py"), string(helper))
+	testkit.WritePythonModule(t, filepath.Join(l.dir, "worker.py"), string(helper))
 	writeSettings(t, filepath.Join(l.dir, "main.py"), reloadProgram)
 	g := &serverGroup{l, flags, make(map[string][]string), make(map[string]*program)}
 	g.install("a", "server", "--config", filepath.Join(l.dir, "node.yaml"))

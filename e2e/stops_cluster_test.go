@@ -83,8 +83,11 @@ func newTable(t *testing.T) *table {
 	_, s.noPython = exec.LookPath("python3")
 	dir := t.TempDir()
 	helper, _, _ := run(t, nil, "node", "worker", "helper", "python")
-	for name, text := range map[string]string{"job.sh": stopsJob, "job.py": stopsWorker, "worker.py": helper} {
+	for name, text := range map[string]string{"job.sh": stopsJob, "job.py": stopsWorker} {
 		put(t, filepath.Join(dir, name), text)
+	}
+	if s.noPython == nil {
+		testkit.WritePythonModule(t, filepath.Join(dir, "worker.py"), helper)
 	}
 	pools, tools := s.addCells(t, dir)
 	node := func(name string, settings map[string]any, args ...string) *program {

@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 		service.Main(cluster.FromEnv(), setup)
 	}
 	testkit.Parallel(4)
+	testkit.CollectLess()
 	m.Run()
 }
 

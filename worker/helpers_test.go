@@ -18,6 +18,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A helper is the node's end of a program in testdata.
@@ -76,13 +78,17 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 	if _, err := exec.LookPath(name); err != nil {
 		t.Skipf("needs %s", name)
 	}
+	modules := t.TempDir()
+	if python {
+		testkit.WritePythonModule(t, filepath.Join(modules, "worker.py"), Python)
+	}
 	jobs, in, err := os.Pipe()
 	out, results, err2 := os.Pipe()
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(name, args...)
-	cmd.Env = append(os.Environ(), "PYTHONPATH=.", "PYTHONDONTWRITEBYTECODE=1",
+	cmd.Env = append(os.Environ(), "PYTHONPATH="+modules, "PYTHONDONTWRITEBYTECODE=1",
 		Env+"=1", EnvSlot+"=2", EnvConcurrency+"="+strconv.Itoa(concurrency))
 	cmd.ExtraFiles, cmd.Stderr = []*os.File{jobs, results}, t.Output()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,6 +36,7 @@ func TestMain(m *testing.M) {
 	}
 	switch os.Getenv(role) {
 	case "":
+		testkit.BypassPythonLauncher()
 		os.Exit(m.Run())
 	case "worker":
 		_ = worker.Serve(
@@ -118,13 +118,8 @@ def count(job, arg):
     return b"abc"
 worker.serve(count)
 `
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("needs python3")
-	}
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "worker.py"), []byte(worker.Python), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.WritePythonModule(t, filepath.Join(dir, "worker.py"), worker.Python)
 	command, ladder := []string{"env", "PYTHONPATH=" + dir, "python3", "-c", program}, process.Ladder{Ask: 4 * time.Second}
 	for arg, want := range map[string][]string{
 		"retire":    {"supports staying after a cancel", "asks to be replaced: enough", "result of 3 bytes, after 3 messages"},

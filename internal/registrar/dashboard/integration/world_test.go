@@ -88,6 +88,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	testkit.Parallel(4)
+	testkit.CollectLess()
 	code := m.Run()
 	chromium.Close()
 	os.Exit(code)

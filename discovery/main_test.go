@@ -1,0 +1,12 @@
+package discovery
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.CollectLess()
+	m.Run()
+}
