@@ -5,7 +5,6 @@ import (
 	"flag"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -57,7 +56,6 @@ func simulate(t *testing.T, known []uint64, from uint64, count int) {
 		}
 	}
 	last := from + uint64(count)
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // Simulations are small, and many.
 	start := time.Now()
 	var seed atomic.Uint64
 	seed.Store(from)

@@ -41,9 +41,7 @@ func TestMain(m *testing.M) {
 	testkit.BypassPythonLauncher()
 	before := runtime.NumGoroutine()
 	testkit.Parallel(8)
-	if flag.Lookup("test.bench").Value.String() == "" {
-		testkit.CollectLess()
-	}
+	testkit.CollectLess()
 	code := m.Run()
 	if code == 0 && flag.Lookup("test.fuzz").Value.String()+flag.Lookup("test.bench").Value.String() == "" {
 		for deadline := time.Now().Add(testkit.Timeout); checkLeaks(before) != nil && time.Now().Before(deadline); {
