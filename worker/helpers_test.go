@@ -78,8 +78,9 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 	if _, err := exec.LookPath(name); err != nil {
 		t.Skipf("needs %s", name)
 	}
-	modules := t.TempDir()
-	if python {
+	modules := "."
+	if name == "python3" { // Another interpreter may not read its bytecode.
+		modules = t.TempDir()
 		testkit.WritePythonModule(t, filepath.Join(modules, "worker.py"), Python)
 	}
 	jobs, in, err := os.Pipe()
