@@ -72,18 +72,18 @@ func (k *keyTable) Begin(id ownedKey, request [sha256.Size]byte, now time.Time) 
 	return nil, nil
 }
 
-// End stores the answer to a request for which Begin returned nil. Its size is at most MaxBytes. If kept is nil, the
+// End stores the answer to a request for which Begin returned nil. Its size is at most MaxBytes. If result is nil, the
 // key can be used again.
-func (k *keyTable) End(id ownedKey, kept *answer, size int, now time.Time) {
+func (k *keyTable) End(id ownedKey, result *answer, size int, now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	e := k.all[id]
-	if kept == nil {
+	if result == nil {
 		k.forget(e)
 		return
 	}
 	a := e.Value.(*keyAttempt)
-	a.answer = kept
+	a.answer = result
 	a.size = size
 	a.at = now
 	k.order.MoveToBack(e)

@@ -40,7 +40,8 @@ type LocalCall struct {
 	// returns. If the call expands instead, it becomes Side.changed of the parent, which closes it.
 	changed chan struct{}
 
-	// These fields are written with host.localCalls.mu held.
+	// These fields are written with host.localCalls.mu held. With a pointer to the whole Child, each package that uses a
+	// node would compile a wrapper for every method of Side.
 	child    atomic.Pointer[Side] // The child's side; nil until the call expands.
 	result   []byte               // Once it has returned, this belongs to the caller.
 	index    int32                // Index in host.localCalls.all.

@@ -48,7 +48,7 @@ type file[T any] struct {
 	source source
 	parse  func(text string) (T, error)
 
-	mu    sync.Mutex // guards value, and what changes in source
+	mu    sync.Mutex // guards value and the mutable fields of source
 	value T
 }
 
