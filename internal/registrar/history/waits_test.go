@@ -1,6 +1,7 @@
 package history
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -21,9 +22,22 @@ func (r *registrar) causes(q journal.RunQuery) (all string) {
 	return all
 }
 
-// writeWaiting stores a run on hold, and then one that needs only its pool.
+// awaitCauses waits until r lists these causes.
+func (w *world) awaitCauses(r *registrar, want string) {
+	w.Helper()
+	testkit.Retry(w, func() error {
+		if got := r.causes(journal.RunQuery{Waits: true}); got != want {
+			return fmt.Errorf("%s lists the causes %q, want %q", r.cfg.Self.Name, got, want)
+		}
+		return nil
+	})
+}
+
+// writeWaiting stores a run on hold, and a newer one that needs only its pool.
 func (w *world) writeWaiting(r *registrar) {
-	held, ready := waitingRun().Held(), waitingRun()
+	// Within a millisecond, the ids from waitingRun may be in any order.
+	runs := newestFirst(entries(waitingRun(), waitingRun()))
+	ready, held := runs[0], runs[1].Held()
 	held.Record.Run.Actor.Name, ready.Record.Run.Actor.Name = "pool", "pool"
 	w.check(r.entries.Write(w.Context(), entries(held, ready)))
 }
@@ -33,7 +47,7 @@ func TestPage_saysAtEachRegistrarWhyRunsWait(t *testing.T) {
 		w.writeWaiting(all[0])
 		w.serveQueue(all)
 		for _, r := range all {
-			testkit.Eventually(w, "both causes", func() bool { return r.causes(journal.RunQuery{Waits: true}) == "no_pool hold " })
+			w.awaitCauses(r, "no_pool hold ")
 			if got := r.causes(journal.RunQuery{}); got != "? ? " {
 				w.Errorf("a query without Waits gets %q", got)
 			}
@@ -52,6 +66,6 @@ func TestPage_guessesNoCauseBesideAnEarlierDispatcher(t *testing.T) {
 		})
 		w.check(err)
 		defer stop()
-		testkit.Eventually(w, "only the stored cause", func() bool { return r.causes(journal.RunQuery{Waits: true}) == "? hold " })
+		w.awaitCauses(r, "? hold ")
 	})
 }
