@@ -3,6 +3,8 @@
 import asyncio
 import contextlib
 import contextvars
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -25,9 +27,19 @@ class Job:
 
 
 @pytest.mark.parametrize(
-    ("end", "canceled"), [(202, []), (403, ["direct"]), ("raise", ["direct"]), ("leave", ["direct", "pool", "nested"])]
+    ("setting", "end", "canceled"),
+    [
+        (False, 202, []),
+        (False, 403, ["direct"]),
+        (False, "raise", ["direct"]),
+        (False, "leave", ["direct"]),
+        (True, 202, []),
+        (True, 403, ["direct"]),
+        (True, "raise", ["direct"]),
+        (True, "leave", ["direct", "pool", "nested"]),
+    ],
 )
-def test_work_in_an_executor_ends_only_if_the_visitor_leaves(end, canceled):
+def test_work_in_an_executor_ends_only_with_the_setting_and_if_the_visitor_leaves(setting, end, canceled):
     jobs = {}
 
     async def app(scope, receive, send):
@@ -49,6 +61,23 @@ def test_work_in_an_executor_ends_only_if_the_visitor_leaves(end, canceled):
     async def discard(message):
         pass
 
+    with_setting = tandem.Middleware(app, cancel_waits_and_executors=True)  # It must not affect the other one.
+    middleware = with_setting if setting else tandem.Middleware(app)
     with contextlib.suppress(LookupError):
-        asyncio.run(tandem.Middleware(app)({"type": "http"}, disconnect, discard))
+        asyncio.run(middleware({"type": "http"}, disconnect, discard))
     assert [name for name, job in jobs.items() if job.reason] == canceled
+
+
+def test_the_standard_library_stays_as_it_is_without_the_setting():
+    code = """if True:
+        from concurrent.futures import ThreadPoolExecutor
+        submit = ThreadPoolExecutor.submit
+        import tandem
+        tandem.Middleware(None)
+        assert ThreadPoolExecutor.submit is submit"""
+    subprocess.run([sys.executable, "-c", code], check=True)
+
+
+def test_the_setting_takes_no_text():
+    with pytest.raises(TypeError, match="must be True or False, not 'false'"):
+        tandem.Middleware(None, cancel_waits_and_executors="false")

@@ -18,7 +18,7 @@ import httpx
 import pytest
 import shop
 import uvicorn
-from fastapi import BackgroundTasks, FastAPI, HTTPException
+from fastapi import BackgroundTasks, FastAPI, HTTPException, Request
 from fastapi.responses import StreamingResponse
 from support import ROOT, eventually, written
 
@@ -66,6 +66,24 @@ async def reads_a_run(how: str, file: Path, gateway: str, run: str):
             await (client.wait(run) if how == "wait" else job.result())
         except tandem.Canceled as error:
             file.write_text(error.reason + "\n")
+
+
+@api.post("/record/{how}")
+async def records_after_the_visitor_has_left(how: str, file: Path, gateway: str, request: Request):
+    file.with_suffix(".begun").write_text("begun\n")
+    while (await request.receive())["type"] != "http.disconnect":
+        pass
+
+    def work():
+        if how == "executor":
+            return pool.submit(shop.echo.remote, 7).result()
+        run = shop.echo.queue(7)
+        if how == "result":
+            return run.result()
+        with tandem.Client(gateway) as client:
+            return client.wait(run.id).result
+
+    file.write_text(f"{await asyncio.to_thread(work)}\n")
 
 
 @api.post("/map")
@@ -129,15 +147,29 @@ async def fails(how: str, file: Path):
     await shop.fail.remote.aio(how)
 
 
-@pytest.fixture(scope="module")
-def site(shop_cluster):
+@contextlib.contextmanager
+def serving(app):
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        server = uvicorn.Server(uvicorn.Config(api, log_config=None, ws="none"))
+        server = uvicorn.Server(uvicorn.Config(app, log_config=None, ws="none"))
         thread = threading.Thread(target=server.run, args=[[listener]], daemon=True)
         thread.start()
         yield listener.getsockname()
         server.should_exit = True
         thread.join(60)
+
+
+@pytest.fixture(scope="module")
+def site(shop_cluster):
+    with serving(api) as address:
+        yield address
+
+
+@pytest.fixture(scope="module")
+def site_with_setting(shop_cluster):
+    app = FastAPI(routes=api.routes)
+    app.add_middleware(tandem.Middleware, cancel_waits_and_executors=True)
+    with serving(app) as address:
+        yield address
 
 
 def visit_and_leave(site, route, file, **parameters):
@@ -153,19 +185,26 @@ def test_work_ends_when_the_visitor_leaves(site, shop_cluster, route, tmp_path):
     assert written(tmp_path / "job").startswith("canceled by")
 
 
+@pytest.mark.parametrize("how", ["result", "wait", "executor"])
+@pytest.mark.usefixtures("site_with_setting")  # Another app in the process must change nothing.
+def test_waits_and_executors_outlast_the_visitor(site, shop_cluster, how, tmp_path):
+    visit_and_leave(site, f"record/{how}", tmp_path / "job", gateway=shop_cluster.url)
+    assert written(tmp_path / "job") == "7"
+
+
 @pytest.mark.parametrize("route", ["executor/default", "executor/own", "executor/tandem", "submit"])
-def test_a_call_in_an_executor_ends_and_its_thread_serves_others(site, shop_cluster, route, tmp_path):
-    visit_and_leave(site, route, tmp_path / "job", gateway=shop_cluster.url)
+def test_a_call_in_an_executor_ends_and_its_thread_serves_others(site_with_setting, shop_cluster, route, tmp_path):
+    visit_and_leave(site_with_setting, route, tmp_path / "job", gateway=shop_cluster.url)
     assert written(tmp_path / "job").startswith("canceled by")
     assert pool.submit(shop.echo.remote, 1).result() == 1
-    assert post(site, "echo", tmp_path).json() == [1]
+    assert post(site_with_setting, "echo", tmp_path).json() == [1]
 
 
-def test_readers_leave_with_the_visitor_and_the_run_goes_on(site, shop_cluster, tmp_path):
+def test_readers_leave_with_the_visitor_and_the_run_goes_on(site_with_setting, shop_cluster, tmp_path):
     with tandem.Client(shop_cluster.url) as client:
         run = client.start("shop/wait", {"file": str(tmp_path / "job")})
         for how in "wait", "attach":
-            visit_and_leave(site, f"read/{how}", tmp_path / how, gateway=shop_cluster.url, run=run.id)
+            visit_and_leave(site_with_setting, f"read/{how}", tmp_path / how, gateway=shop_cluster.url, run=run.id)
         assert written(tmp_path / "wait") == written(tmp_path / "attach") == "the visitor has left"
         assert client.get_run(run).state == "running"
         client.cancel(run)

@@ -10,7 +10,7 @@ export type { Progress } from "./frames.js";
 export { InputClosed } from "./input.js";
 export type { CancelOptions, Job, Output } from "./job.js";
 export type { MapOptions } from "./map.js";
-export { middleware } from "./middleware.js";
+export { middleware, type MiddlewareOptions, middlewareWith } from "./middleware.js";
 export type { ExecOptions, Files, Pool, ProgramOptions, SpawnOptions } from "./programs.js";
 export type { AttemptOptions, QueuedRunOptions, QueueOptions, RunID } from "./queue.js";
 export type { ClientOptions } from "./route.js";

@@ -18,17 +18,27 @@ interface HonoContext {
   res: Response;
 }
 
+export interface MiddlewareOptions {
+  /** Whether `wait` and `attach` also throw Canceled when the visitor leaves; by default false. Their runs go on. */
+  cancelWaits?: boolean;
+}
+
 /** One request to the server. */
 class Visit {
+  readonly #cancelsWaits: boolean;
   #control: AbortController | undefined; // Made at its first use, because most requests start no job.
   #left: AbortController | undefined;
+
+  constructor(cancelsWaits: boolean) {
+    this.#cancelsWaits = cancelsWaits;
+  }
 
   get signal(): AbortSignal {
     return (this.#control ??= new AbortController()).signal;
   }
 
-  get left(): AbortSignal {
-    return (this.#left ??= new AbortController()).signal;
+  get left(): AbortSignal | undefined {
+    return this.#cancelsWaits ? (this.#left ??= new AbortController()).signal : undefined;
   }
 
   /** Cancels the jobs, and refuses further ones. */
@@ -51,7 +61,7 @@ let visits: AsyncLocalStorage<Visit> | undefined;
 /** Returns the signal of the request for which the calling code runs. Its reason is a text. */
 export const currentVisit = (): AbortSignal | undefined => visits?.getStore()?.signal;
 
-/** Is like currentVisit, but the signal aborts only if the visitor leaves. A reader of a run may outlast a failed request. */
+/** Returns the signal for readers of runs, if the middleware has cancelWaits. It aborts only if the visitor leaves. */
 export const visitorLeft = (): AbortSignal | undefined => visits?.getStore()?.left;
 
 /**
@@ -60,7 +70,7 @@ export const visitorLeft = (): AbortSignal | undefined => visits?.getStore()?.le
  * `app.addHook("onRequest", middleware)` in Fastify.
  *
  * The handler gets Canceled, also for work that it starts after the visitor has left. If nothing catches that error, the
- * process ignores it. Runs go on, and so does work after a complete answer. `wait` and `attach` end only if the visitor leaves.
+ * process ignores it. Runs go on, and so do `wait`, `attach`, and work after a complete answer.
  *
  * A promise or timer belongs to the request that has started it. For work that several requests share, use a client with
  * `parent: false`. The server notices no disconnect while a handler leaves a large body unread.
@@ -69,8 +79,20 @@ export function middleware(request: object, response: object, next: () => void):
 /** The form for Hono. */
 export function middleware(context: object, next: object): Promise<void>; // With a function type, Fastify's types refuse it.
 export function middleware(first: object, second: object, next?: () => void): Promise<void> | void {
+  return handle(new Visit(false), first, second, next);
+}
+
+/** Returns `middleware` with options, as in `app.use(middlewareWith({ cancelWaits: true }))`. */
+export function middlewareWith(options: MiddlewareOptions): typeof middleware {
+  const { cancelWaits = false, ...unknown } = options;
+  if (typeof cancelWaits !== "boolean" || Object.keys(unknown).length > 0) { // A framework may have passed its request.
+    throw new TypeError("middlewareWith takes only cancelWaits, true or false: app.use(middlewareWith({ cancelWaits: true }))");
+  }
+  return ((first: object, second: object, next?: () => void) => handle(new Visit(cancelWaits), first, second, next)) as typeof middleware;
+}
+
+function handle(visit: Visit, first: object, second: object, next: (() => void) | undefined): Promise<void> | void {
   const storage = (visits ??= newStorage());
-  const visit = new Visit();
   const inside: Inside = (action) => storage.run(visit, action);
   if (typeof second === "function") return forHono(first as HonoContext, second as () => Promise<void>, visit, inside);
   const response = ("raw" in second ? second.raw : second) as ServerResponse | undefined; // Fastify wraps it.

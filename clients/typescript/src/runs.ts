@@ -276,7 +276,7 @@ const maxPoll = 20_000;
 /** How long after its timeout wait still takes an answer. Even with a timeout of 0, it returns a run that is over. */
 const waitSlack = 5000;
 
-/** Waits for the end of a run. It throws Canceled if the visitor of the caller's web request leaves first. */
+/** Waits for the end of a run. Under a middleware with cancelWaits, it throws Canceled if the visitor leaves first. */
 export async function wait<Result>(gateway: Gateway, id: string, parent: Parent, options: WaitOptions): Promise<Run<Result>> {
   const visit = parent.visit && visitorLeft();
   const control = new AbortController();

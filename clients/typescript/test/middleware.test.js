@@ -11,7 +11,7 @@ import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
-import { Client, middleware } from "tandem-actors";
+import { Client, middleware, middlewareWith } from "tandem-actors";
 
 import { eventually } from "./helpers.js";
 import { serving, started } from "./mock.js";
@@ -19,6 +19,7 @@ import { serving, started } from "./mock.js";
 const require = createRequire(import.meta.url);
 const skip = !fs.existsSync(`${process.env.NODE_PATH}/hono`) && "needs Express, Fastify and Hono from .ci/typescript in $NODE_PATH";
 const gone = "the visitor has left";
+const cancelingWaits = middlewareWith({ cancelWaits: true });
 
 async function listen(t, server) {
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -40,7 +41,10 @@ async function startGateway(t) {
       return json({});
     }
     if (name === "run") return json({ id: name, state: "queued" });
+    const run = { id: "abcdef", state: "ok", result: "ok" };
+    if (name === run.id) return json(run);
     response.writeHead(200, { "Content-Type": "application/x-ndjson" });
+    if (name === "events") return response.end(line({ type: "started", context: run.id }) + line({ type: "end", run, result: "ok" }));
     response.write(line({ type: name === "stream" ? "started" : "heartbeat", context: name }));
     jobs[name] = { end: (frame) => response.end(line({ type: "end", ...frame })) };
   }));
@@ -49,24 +53,24 @@ async function startGateway(t) {
 
 // Each returns a server with one route. handle gets the parsed body, and returns a value or an async iterable.
 const frameworks = {
-  Express(handle) {
+  Express(handle, used = middleware) {
     const express = require("express");
-    return createServer(express().set("env", "test").use(middleware, express.json()).post("/", async (req, res) => {
+    return createServer(express().set("env", "test").use(used, express.json()).post("/", async (req, res) => {
       const value = await handle(req.body);
       if (value[Symbol.asyncIterator]) Readable.from(value).pipe(res);
       else res.json(value);
     }));
   },
-  async Fastify(handle) {
-    const app = require("fastify")().addHook("onRequest", middleware).post("/", async ({ body }) => {
+  async Fastify(handle, used = middleware) {
+    const app = require("fastify")().addHook("onRequest", used).post("/", async ({ body }) => {
       const value = await handle(body);
       return value[Symbol.asyncIterator] ? Readable.from(value) : value;
     });
     await app.ready();
     return app.server;
   },
-  Hono(handle) {
-    const app = new (require("hono").Hono)().use(middleware).onError((_, c) => c.text("failed", 500)).post("/", async (c) => {
+  Hono(handle, used = middleware) {
+    const app = new (require("hono").Hono)().use(used).onError((_, c) => c.text("failed", 500)).post("/", async (c) => {
       const value = await handle(await c.req.json());
       return value[Symbol.asyncIterator] ? new Response(ReadableStream.from(value)) : c.json(value);
     });
@@ -104,6 +108,23 @@ for (const [name, serverOf] of Object.entries(frameworks)) {
         await begun(...names);
         leave();
         for (const each of names) assert.equal(await eventually(() => jobs[each].reason), gone);
+      });
+    }
+
+    for (const [what, used, outcome] of [["without options", middleware, "ok"], ["with no option set", middlewareWith({}), "ok"],
+      ["with cancelWaits", cancelingWaits, gone]]) {
+      test(`after leaving, wait and attach give "${outcome}" ${what}`, async (t) => {
+        const { client, begun } = await startGateway(t);
+        let seen;
+        const { leave } = visit(await listen(t, await serverOf(async () => {
+          const reason = (error) => error.reason ?? error;
+          seen = [await client.call("p/a").catch(reason), await client.wait("abcdef").then((run) => run.state, reason),
+            await client.attach("abcdef").then((job) => job.result()).catch(reason)];
+          return {};
+        }, used)));
+        await begun("a");
+        leave();
+        assert.deepEqual(await eventually(() => seen), [gone, outcome, outcome]);
       });
     }
 
@@ -193,10 +214,10 @@ for (const [name, answer, read] of [
   ["wait", () => {}, (client, options) => client.wait("abcdef", options)],
   ["attach", started, async (client, options) => (await client.attach("abcdef", options)).result()],
 ]) {
-  test(`leaving ends ${name}, which need not be caught, and does not cancel the run`, async (t) => {
+  test(`with cancelWaits, leaving ends ${name}, which need not be caught, and does not cancel the run`, async (t) => {
     const { client, requests } = await serving(t, [answer]);
     let reason;
-    const { leave } = visit(await listen(t, createServer((req, res) => middleware(req, res, () => {
+    const { leave } = visit(await listen(t, createServer((req, res) => cancelingWaits(req, res, () => {
       read(client).catch((error) => {
         reason = error.reason;
         throw error;
@@ -213,7 +234,7 @@ for (const [name, answer, read] of [
     const { client, requests } = await serving(t, [answer]);
     const [control, own] = [new AbortController(), new Error("the test is over")];
     let outcome;
-    const url = await listen(t, createServer((req, res) => middleware(req, res, async () => {
+    const url = await listen(t, createServer((req, res) => cancelingWaits(req, res, async () => {
       outcome = read(client, { signal: control.signal }).catch((error) => error);
       await eventually(() => requests[0]);
       res.on("close", () => control.abort(own)).writeHead(504).end();
@@ -222,6 +243,10 @@ for (const [name, answer, read] of [
     assert.equal(await outcome, own);
   });
 }
+
+test("middlewareWith refuses what is no option", () => {
+  for (const options of [{ cancelWait: true }, { cancelWaits: "false" }]) assert.throws(() => middlewareWith(options), /takes only cancelWaits/);
+});
 
 test("a visitor may have left before the middleware", async (t) => {
   const { client } = await startGateway(t);

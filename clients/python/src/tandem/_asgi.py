@@ -42,10 +42,11 @@ class Middleware:
 
     Add it with `api.add_middleware(tandem.Middleware)`. It covers plain and async handlers, and WebSockets.
     It also cancels the work when a handler fails, or answers with a status of 400 or more. That includes the work of
-    a Client. Runs go on, and so do background tasks after a complete answer.
+    a Client. Runs go on, and so do waits for them, calls in executors, and background tasks after a complete answer.
 
-    Calls in a ThreadPoolExecutor, whose submit it wraps, end only if the visitor leaves. So does waiting for a run or
-    reading it. To detach a function from the request, use `pool.submit(contextvars.Context().run, function)`.
+    With cancel_waits_and_executors, a visitor who leaves also ends the request's waits for runs, its reading of runs,
+    and its calls in a ThreadPoolExecutor, whose submit the middleware then wraps. To detach a function from the
+    request, use `pool.submit(contextvars.Context().run, function)`.
 
     BadRequest becomes 422, or 413 for a value that is too large. Canceled becomes 409, ConnectionLost 502,
     Unavailable 503 with Retry-After, and Timeout 504. The framework handles other errors, also the declared ones.
@@ -55,14 +56,19 @@ class Middleware:
     has started it, so start one that serves many requests in the app's lifespan.
     """
 
-    def __init__(self, app: Callable[[Any, Receive, Send], Awaitable[None]]) -> None:
-        self._app = app
-        _wrap_executors()
+    def __init__(
+        self, app: Callable[[Any, Receive, Send], Awaitable[None]], *, cancel_waits_and_executors: bool = False
+    ) -> None:
+        if not isinstance(cancel_waits_and_executors, bool):  # The text "false" from a variable would turn it on.
+            raise TypeError(f"cancel_waits_and_executors must be True or False, not {cancel_waits_and_executors!r}")
+        self._app, self._has_visits = app, cancel_waits_and_executors
+        if cancel_waits_and_executors:
+            _wrap_executors()
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
             return await self._app(scope, receive, send)
-        request = _Request(receive, send)
+        request = _Request(receive, send, _scope.Visit() if self._has_visits else None)
         token = _scope.current.set(request.jobs)
         # Reading tells a client that has sent "Expect: 100-continue" to go on, which is the handler's decision.
         if not any(name == b"expect" for name, _ in scope.get("headers", ())):
@@ -93,9 +99,11 @@ def _wrap_executors() -> None:
 
     @functools.wraps(submit)
     def submit_in_scope(pool: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
+        if not (visit := _scope.current_visit()):  # The process may also serve an app without the setting.
+            return submit(pool, fn, *args, **kwargs)
         is_isolated = any(cls.__name__ == "InterpreterPoolExecutor" for cls in type(pool).__mro__)  # It pickles fn.
-        if (scope := _scope.current_visit()) and not is_isolated:  # It may be meant to outlast a failed request.
-            fn = functools.partial(_run_in, scope, fn)
+        if not is_isolated:
+            fn = functools.partial(_run_in, visit, fn)  # It may be meant to outlast a failed request.
         return _run_in(None, submit, pool, fn, *args, **kwargs)  # A new thread must not inherit the request.
 
     concurrent.futures.ThreadPoolExecutor.submit = submit_in_scope  # type: ignore[method-assign]
@@ -133,10 +141,9 @@ class _Request:
     _is_answered = False
     _watcher: asyncio.Task[None] | None = None
 
-    def __init__(self, receive: Receive, send: Send) -> None:
+    def __init__(self, receive: Receive, send: Send, visit: _scope.Visit[AsyncJob[Any]] | None) -> None:
         self._receive, self._send = receive, send
-        self._visit: _scope.Scope[AsyncJob[Any]] = _scope.Scope()
-        self.jobs = _scope.Scope(self._visit)
+        self.jobs = _scope.Scope(visit)
         self._messages: asyncio.Queue[Message | Exception] = asyncio.Queue(READ_AHEAD)
         self._cancels: list[asyncio.Future[None]] = []
 
@@ -189,8 +196,8 @@ class _Request:
     def cancel_jobs(self, reason: str, closes: bool = True) -> None:
         """Unless closes, further jobs may begin, such as those of a background task."""
         jobs = self.jobs.take(reason, closes)
-        if reason == GONE:
-            jobs += self._visit.take(reason, closes)
+        if self.jobs.visit and reason == GONE:
+            jobs += self.jobs.visit.take(reason, closes)
         self._cancels += [asyncio.ensure_future(_cancel(job, reason)) for job in jobs if not job._has_ended]
 
     async def close(self) -> None:

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 PAGE = 1000  # Runs in one answer.
 MAX_LAG = 1.0  # A start that is sent within so many seconds waits for the gateway to report its timeout.
-WEB_POLL = 2.0  # Replaces POLL in the request of a web app, whose visitor may leave.
+WEB_POLL = 2.0  # Replaces POLL for a wait that ends when the visitor of a web app leaves.
 POLL = 10.0  # Seconds that one request waits for the end of a run.
 
 

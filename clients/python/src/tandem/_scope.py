@@ -18,7 +18,7 @@ class Scope(Generic[J]):
     reason = ""  # Why its jobs were last canceled.
     is_closed = False
 
-    def __init__(self, visit: Scope[J] | None = None) -> None:
+    def __init__(self, visit: Visit[J] | None = None) -> None:
         self.visit = visit
         self._jobs: weakref.WeakSet[J] = weakref.WeakSet()
         self._lock = threading.Lock()
@@ -42,10 +42,14 @@ class Scope(Generic[J]):
         return Canceled(f"canceled: {self.reason}", code="canceled", reason=self.reason, begun=begun, hint=hint)
 
 
+class Visit(Scope[J]):
+    """Ends only if the visitor leaves. The scope of its request may also end with a failed handler."""
+
+
 current: contextvars.ContextVar[Scope[Any] | None] = contextvars.ContextVar("tandem_scope", default=None)
 
 
-def current_visit() -> Scope[Any] | None:
-    """Returns the scope that ends only if the visitor leaves. The current one may also end with a failed handler."""
+def current_visit() -> Visit[Any] | None:
+    """Returns the scope for waits and executors. A request has one only if its middleware is set to cancel these."""
     scope = current.get()
-    return scope and (scope.visit or scope)
+    return scope if scope is None or isinstance(scope, Visit) else scope.visit
