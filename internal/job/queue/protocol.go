@@ -3,6 +3,9 @@
 // One registrar at a time is the dispatcher of the queue. Each [Request] goes to all registrars, and only that one
 // answers. It sends a [Notice] to the nodes that could do waiting work, and these ask for runs with an [Exchange] when
 // they have reserved workers. Package dispatch has the rules.
+//
+// The protocol is permanent. The services of users speak it, and may stay at any release since 0.6.0. So a message may
+// get further keys, but no key may change its meaning, and the dispatcher must go on serving nodes that lack the new ones.
 package queue
 
 import (
