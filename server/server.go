@@ -16,6 +16,12 @@
 // TANDEM_JOIN and TANDEM_JOIN_TOKEN for both others. In code, these are [Server.URL] and [Server.ServerToken]. On one
 // host, each copy also needs a Dir and a Listen of its own. Later starts need only Dir, and Database if there is one. They
 // may come in any order.
+//
+// # Upgrades
+//
+// A program that embeds a server is a server. It shares a cluster only with servers of its own release of Tandem, the
+// one before, or the one after. So build it with each release in turn, and update all copies before the next. A program
+// that only joins a cluster, as with package service, may stay at its release.
 package server
 
 import (

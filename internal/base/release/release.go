@@ -21,18 +21,28 @@ const Version = "0.6.0"
 func Describe(version string) string { return cmp.Or(version, "unknown") }
 
 // Previous is the oldest release whose registrars, nodes and commands work with those of this source. Programs of users
-// may be of any release.
+// may be of any release, unless they embed a server.
 const Previous = "0.5.0"
 
 // IsTooOld reports whether a process that reports this version is of a release before [Previous]. An empty version is
 // too old, because releases before 0.4.0 report none. A prerelease counts as the release that it leads to. A version of
 // an unknown form is accepted, because only a later release can have introduced that form.
-func IsTooOld(version string) bool {
+func IsTooOld(version string) bool { return isBefore(version, Previous) }
+
+// firstWithServices is the release since which a user's program can keep runs, as our own nodes do. It never changes.
+const firstWithServices = "0.6.0"
+
+// HasServices reports whether the release with this version has package service. If so, nothing that a process does
+// with runs proves that it is one of ours, and all that it sends about runs must be understood for good.
+func HasServices(version string) bool { return !isBefore(version, firstWithServices) }
+
+// isBefore reports whether version is of an earlier release than limit, which is a constant of this package.
+func isBefore(version, limit string) bool {
 	if version == "" {
 		return true
 	}
 	reported, ok := parse(version)
-	oldest, _ := parse(Previous) // A test checks the constant.
+	oldest, _ := parse(limit) // Tests check the constants.
 	return ok && slices.Compare(reported[:], oldest[:]) < 0
 }
 

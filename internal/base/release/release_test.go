@@ -15,3 +15,12 @@ func TestIsTooOld_comparesNumbers(t *testing.T) {
 		}
 	}
 }
+
+func TestHasServices_holdsForGood(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[string]bool{"": false, "0.4.0": false, "0.5.9": false, "0.6.0-rc.1": true, "0.6.0": true, "0.10.0": true, "next": true} {
+		if got := HasServices(version); got != want {
+			t.Errorf("%q: got %t", version, got)
+		}
+	}
+}

@@ -68,8 +68,9 @@ func (r registrars) lookOld(ctx context.Context) bool {
 	return err == nil && queue.Unmarshal(data, &answer) == nil && answer.Level < previousLevel
 }
 
-// Callers checks the callers of endpoints that only our own nodes and commands use. It must not guard others, because
-// the programs of users may be of any release. It is safe for concurrent use, and must not be copied.
+// Callers checks the callers of the endpoints that start runs. It refuses only releases without services, in which no
+// program of a user calls these. It must not guard other endpoints, because such programs may be of any release. It is
+// safe for concurrent use, and must not be copied.
 type Callers struct {
 	Bus   release.Bus
 	Realm string
@@ -78,8 +79,8 @@ type Callers struct {
 	allowed map[identity.UUID]bool // The nodes that have reported a recent enough version.
 }
 
-// Check asks node for its version, and returns an error if that is too old. A recent version is cached. A node that
-// does not answer is allowed, because silence proves nothing, and is asked again next time.
+// Check asks node for its version, and returns an error if that is too old and has no services. Any other version is
+// cached. A node that does not answer is allowed, because silence proves nothing, and is asked again next time.
 func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	c.mu.Lock()
 	isAllowed := c.allowed[node.UUID]
@@ -90,7 +91,7 @@ func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	version, err := release.OfNode(ctx, c.Bus, c.Realm, node.UUID)
-	if err == nil && release.IsTooOld(version) {
+	if err == nil && release.IsTooOld(version) && !release.HasServices(version) {
 		return release.TooOld("the command or gateway " + node.Name)
 	}
 	if err == nil {

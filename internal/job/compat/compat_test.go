@@ -3,6 +3,7 @@ package compat_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -88,13 +89,14 @@ func TestCallers_refusesOnlyANodeThatAnswersWithAnOldVersion(t *testing.T) {
 		}
 		const emptyText = 0x60 // In CBOR.
 		encode := func(version string) []byte { return append([]byte{emptyText + byte(len(version))}, version...) }
-		for _, version := range []string{"", "0.4.0"} {
+		// Services exist since 0.6.0, and may stay at that release.
+		for version, isRefused := range map[string]bool{"": true, "0.4.0": true, "0.6.0": false} {
 			old := compat.Callers{Bus: busFunc(func(ctx context.Context, subject string, data []byte) ([]byte, error) {
 				answer, err := bus.Request(ctx, subject, data)
 				return bytes.ReplaceAll(answer, encode(release.Version), encode(version)), err
 			})}
 			for range 2 {
-				if err := old.Check(t.Context(), node); err == nil || !strings.Contains(err.Error(), "alice is of a release before") {
+				if err := old.Check(t.Context(), node); strings.Contains(fmt.Sprint(err), "alice is of a release before") != isRefused {
 					t.Errorf("with the version %q: %v", version, err)
 				}
 			}

@@ -176,6 +176,9 @@ func (n *Node) serve(ctx context.Context) error {
 	n.pools.Hold = n.cfg.Hold
 	n.pools.Values = &n.values
 	defer n.serveJobs()()
+	if err := n.declareOwn(); err != nil {
+		return errors.Join(err, n.cluster.Close())
+	}
 	runs, err := n.newManager()
 	if err != nil {
 		return errors.Join(err, n.cluster.Close())

@@ -6,6 +6,8 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/compat"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 )
 
@@ -21,6 +23,15 @@ func (m *Member) programConfig(own cluster.Config) cluster.Config {
 	cfg.StateDir = own.StateDir
 	cfg.Direct = own.Direct
 	return cfg
+}
+
+// declareOwn lets later releases drain n when it is too old for them, unless n belongs to the program of a user.
+func (n *Node) declareOwn() error {
+	if n.cfg.Program != nil {
+		return nil
+	}
+	registrars := queue.ClientOf(n.cluster.Journal())
+	return compat.DeclareOwn(registrars.Bus, registrars.Realm, n.cluster.ID().Node.UUID)
 }
 
 // askRegistrar returns nil if a registrar answers. A program spawns its actors by itself, and tries that only once.

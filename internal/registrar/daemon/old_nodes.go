@@ -12,14 +12,15 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/directory"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file refuses our own nodes of a release before release.Previous. The programs of users may be just as
-// old, but only our nodes keep runs or have pools. Such a node is drained, which puts the reason into its log and lets
-// its work finish. Nodes before 0.3 cannot be drained, and are only named.
+// This file refuses our own nodes of a release before release.Previous. The programs of users may be just as old, and
+// are left alone. A node of ours is drained, which puts the reason into its log and lets its work finish. Nodes before
+// 0.3 cannot be drained, and are only named. Those of 0.6.0 look like the services of users, and are left alone, too.
 
 const (
 	// maxNodesAtOnce is how many nodes are asked or drained at a time.
@@ -44,7 +45,7 @@ func (r *registrar) refuseOldNodes(ctx context.Context) {
 	}
 	// update returns the old processes that are due to be asked what they are.
 	forEachNode(ctx, r.oldNodes.update(time.Now(), r.discovery.Nodes()), func(ctx context.Context, node identity.NodeID) {
-		r.oldNodes.record(node, r.kindOf(ctx, node.UUID))
+		r.oldNodes.record(node, r.kindOf(ctx, node.UUID, r.oldNodes.versionOf(node)))
 	})
 	forEachNode(ctx, r.oldNodes.toDrain(), func(ctx context.Context, node identity.NodeID) {
 		_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: new(oldGrace)})
@@ -69,9 +70,22 @@ func forEachNode(ctx context.Context, nodes []identity.NodeID, f func(context.Co
 	}
 }
 
-// kindOf tells Tandem's own nodes from the programs of users: only the former store runs or have pools of workers. It
-// returns silentNode if node does not answer.
-func (r *registrar) kindOf(ctx context.Context, node identity.UUID) nodeKind {
+// kindOf tells Tandem's own nodes from the programs of users. It returns silentNode if node does not answer.
+func (r *registrar) kindOf(ctx context.Context, node identity.UUID, version string) nodeKind {
+	if !release.HasServices(version) {
+		return r.kindByWork(ctx, node)
+	}
+	switch isOwn, err := compat.IsOwn(ctx, r.data, r.cfg.Realm, node); {
+	case err != nil:
+		return silentNode
+	case isOwn:
+		return ownNode
+	}
+	return userProgram
+}
+
+// kindByWork is kindOf for the releases without services, in which only our own nodes store runs or have pools.
+func (r *registrar) kindByWork(ctx context.Context, node identity.UUID) nodeKind {
 	// The listed runs do not matter, only the flag Keeps, which says that the node stores runs.
 	runs, err := r.journal.RunsOf(ctx, node, journal.RunQuery{Limit: 1}, nil)
 	switch {
@@ -103,6 +117,7 @@ const (
 // An oldNode is a process that has sent a heartbeat with an old version, or none.
 type oldNode struct {
 	kind                nodeKind
+	version             string
 	isDraining          bool
 	isUp                bool
 	firstSeen, lastSeen time.Time
@@ -160,6 +175,7 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 			o.byID[record.Node] = n
 		}
 		n.lastSeen, n.isDraining = now, record.Draining
+		n.version = record.Version
 	}
 	for id, n := range o.byID {
 		// The loop above stamped every live node with now.
@@ -176,6 +192,13 @@ func (o *oldNodes) update(now time.Time, records []discovery.NodeRecord) (ask []
 		}
 	}
 	return ask
+}
+
+// versionOf returns the version that a node has reported. The last update must have listed it.
+func (o *oldNodes) versionOf(node identity.NodeID) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.byID[node].version
 }
 
 // record notes what a node is. The last update must have listed it.
