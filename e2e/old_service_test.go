@@ -166,7 +166,9 @@ func isRefusalForAge(line string) bool { return strings.Contains(line, "is of a 
 func TestLongService_worksInClustersOfLaterReleases(t *testing.T) {
 	testkit.Long(t)
 	// The builds keep all processors busy, so they come before the other trials start their processes.
-	old, current, later := buildServiceAt(t, firstServiceRelease), buildIn(t, "..", serviceSource), buildTwoReleasesLater(t)
+	old := buildServiceAt(t, firstServiceRelease)
+	current := buildIn(t, "..", serviceSource)
+	later := buildTwoReleasesLater(t)
 	t.Parallel()
 	t.Run("this release", func(t *testing.T) {
 		t.Parallel()
