@@ -16,7 +16,14 @@ type Verdict struct {
 
 // A State passes the verdict of a registrar to the other parts of its process. Its methods never block. The zero value
 // and nil have the zero verdict.
-type State struct{ verdict atomic.Pointer[Verdict] }
+type State struct {
+	verdict  atomic.Pointer[Verdict]
+	required atomic.Pointer[func() error]
+}
+
+// Require makes [State.Ready] also fail while check does, whatever the other servers do. check must not block, and s must
+// not be nil.
+func (s *State) Require(check func() error) { s.required.Store(&check) }
 
 // Set replaces the verdict. s must not be nil.
 func (s *State) Set(v Verdict) { s.verdict.Store(&v) }
@@ -33,8 +40,14 @@ func (s *State) Verdict() Verdict {
 // reason to refuse a call.
 func (s *State) Trouble() error { return s.Verdict().Trouble }
 
-// Ready returns why /readyz must fail, or nil: the disk has failed, or there is trouble and another server works.
+// Ready returns why /readyz must fail, or nil: the check of [State.Require] fails, the disk has failed, or there is trouble
+// and another server works.
 func (s *State) Ready() error {
+	if s != nil && s.required.Load() != nil {
+		if err := (*s.required.Load())(); err != nil {
+			return err
+		}
+	}
 	if v := s.Verdict(); v.IsUnready {
 		return v.Trouble
 	}

@@ -34,3 +34,28 @@ func TestDatabase_leaderCountsOnlyLinkedRegistrars(t *testing.T) {
 	pgtest.Exec(t, url, "UPDATE tandem_term SET sees = 0") // It may have counted while only one had joined.
 	testkit.Eventually(t, "its term counts one", func() bool { return pgtest.Exec(t, url, "SELECT sees FROM tandem_term") == "1" })
 }
+
+func TestDatabase_registrarIsNotReadyUntilItHasUpdatedTheTables(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	url := pgtest.URL(t)
+	database, err := postgres.ParseAddress(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, err := postgres.Open(postgres.Config{Address: database})
+	if err != nil {
+		t.Fatal(err)
+	}
+	testkit.Retry(t, func() error { return first.Status().Problem })
+	first.Close()
+	// The migration that adds this column fails while it is there.
+	pgtest.Exec(t, url, "UPDATE tandem_meta SET migration = 5")
+	r := startParts(t, Config{Gossip: anyPort, Database: database})
+	testkit.Eventually(t, "its try has failed", func() bool { return r.history.Status().Failure != nil })
+	if r.isServing() == nil || r.cfg.Fitness.Ready() == nil {
+		t.Errorf("the registrar says %v, and its gateway %v; want neither to be ready", r.isServing(), r.cfg.Fitness.Ready())
+	}
+	pgtest.Exec(t, url, "ALTER TABLE tandem_entries DROP COLUMN sort_id")
+	testkit.Retry(t, r.isServing)
+}

@@ -42,6 +42,9 @@ func (r *registrar) startHistory() (err error) {
 	if err != nil {
 		return err
 	}
+	if database != nil {
+		r.cfg.Fitness.Require(database.Ready)
+	}
 	r.history = history.Open(history.Config{
 		Database: database, Fail: func(err error) { chans.TrySend(r.failed, err) }, Meter: r.storeMeter, Outcomes: r.outcomes,
 		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger, OnEnd: r.outcomes.Count},

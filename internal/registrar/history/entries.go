@@ -53,6 +53,8 @@ type Store interface {
 // A Database is a store outside the registrars.
 type Database interface {
 	Store
+	// Ready returns an error while a rolling update must wait for a change of the tables. It does not block.
+	Ready() error
 	// Origin tells databases apart. It is "" while the database cannot be reached.
 	Origin() string
 }

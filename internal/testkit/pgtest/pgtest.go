@@ -149,8 +149,8 @@ func create(t *testing.T, host string, args ...string) *Server {
 		t.Fatalf("initdb: %v\n%s", errors.Join(err, os.RemoveAll(s.dir)), out)
 	}
 	s.Restart(t)
-	Exec(t, s.admin(), "CREATE ROLE tandem LOGIN PASSWORD '"+Password+"'")
-	Exec(t, s.admin(), "ALTER DATABASE postgres OWNER TO tandem")
+	Exec(t, s.AdminURL(), "CREATE ROLE tandem LOGIN PASSWORD '"+Password+"'")
+	Exec(t, s.AdminURL(), "ALTER DATABASE postgres OWNER TO tandem")
 	return s
 }
 
@@ -165,8 +165,8 @@ func (s *Server) command(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// admin returns the address for the superuser.
-func (s *Server) admin() string {
+// AdminURL returns the address for the superuser.
+func (s *Server) AdminURL() string {
 	_, port, _ := net.SplitHostPort(s.Addr) // JoinHostPort has made it.
 	return fmt.Sprintf("host='%s' port=%s user=postgres dbname=postgres", s.dir, port)
 }
@@ -174,7 +174,7 @@ func (s *Server) admin() string {
 // Admin runs statements as the superuser, and returns the first value of their last row, or "".
 func (s *Server) Admin(t *testing.T, sql string) string {
 	t.Helper()
-	return Exec(t, s.admin(), sql)
+	return Exec(t, s.AdminURL(), sql)
 }
 
 // URLAt returns the address of the schema public at the first of addrs that takes writes.
@@ -202,7 +202,7 @@ if read -r signal; then kill -s "$signal" $!; wait; else kill -s QUIT $!; kill $
 func (s *Server) Restart(t *testing.T) {
 	t.Helper()
 	s.Stop()
-	s.start(t, s.admin())
+	s.start(t, s.AdminURL())
 }
 
 // start starts the process, and waits until it answers at address.
@@ -229,7 +229,7 @@ func (s *Server) start(t *testing.T, address string) {
 // Set changes a setting of the server. It holds after [Server.Restart].
 func (s *Server) Set(t *testing.T, name, value string) {
 	t.Helper()
-	Exec(t, s.admin(), "ALTER SYSTEM SET "+name+" = '"+value+"'")
+	Exec(t, s.AdminURL(), "ALTER SYSTEM SET "+name+" = '"+value+"'")
 }
 
 // Stop shuts the server down in order, and keeps its files.

@@ -34,7 +34,7 @@ func (s *Server) backUp(t *testing.T, more string) *Server {
 	next := newServer(t, host, "-c", "fsync=off")
 	t.Cleanup(next.remove)
 	script := `"$0" -d "$1" -D data -c fast --no-sync --no-manifest ` + more
-	if out, err := next.command(t, "-c", script, Program(t, "pg_basebackup"), s.admin()).CombinedOutput(); err != nil {
+	if out, err := next.command(t, "-c", script, Program(t, "pg_basebackup"), s.AdminURL()).CombinedOutput(); err != nil {
 		t.Fatalf("pg_basebackup: %v\n%s", err, out)
 	}
 	return next

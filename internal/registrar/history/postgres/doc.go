@@ -18,14 +18,17 @@
 //	P8  If the database may lack a commit of a leader term, all open runs are restored ones before the next commit.
 //	P9  An import or a migration is one transaction. A large table gets new indexes afterwards (indexes.go).
 //	P10 A connection uses the present password, shows it in no error, and leaves nothing behind at a pooler.
+//	P11 A migration outwaits an autovacuum, and names other sessions that block it. Meanwhile it holds up no registrar
+//	    that serves, and its own is not ready.
 //
 // # Inside
 //
-// address.go, follow.go and executor.go connect, schema.go migrates, and status.go watches the database. cluster.go
-// checks whose it is, and continuity.go whether it has gone back in time. row.go encodes entries, save.go merges them,
+// address.go, follow.go and executor.go connect, and status.go watches the database. schema.go reads the version of
+// the tables, migration.go raises it, and blockers.go names what is in its way. cluster.go
+// checks whose the database is, and continuity.go whether it has gone back in time. row.go encodes entries, save.go merges them,
 // and write.go empties the outbox. find.go reads, leader_term.go serves the queue and keys.go its keys, prune.go
 // applies the limits, and transfer.go has backups and imports.
 //
-// [Open] starts a goroutine for each of: watching, following the URL, writing and pruning. [Store.Close] waits for
-// them. A leader term has one more, which renews it.
+// [Open] starts a goroutine for each of: watching, following the URL, writing, pruning and indexing.
+// [Store.Close] waits for them. A leader term has one more, which renews it.
 package postgres

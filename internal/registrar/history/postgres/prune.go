@@ -43,13 +43,14 @@ type usage struct {
 }
 
 // keepPruning applies the history's age and size limits, in turns with the other registrars, until the store closes. It
-// skips rounds while the database is down, and shows each result in the status. It also builds missing indexes.
+// skips rounds while the database is down, and shows each result in the status. It also notes what holds up
+// the build of an index.
 func (s *Store) keepPruning() {
 	for sleep.For(s.life, pruneEvery) == nil {
 		if s.checkUsable(s.life) != nil {
 			continue
 		}
-		s.recordProblem(&s.health.indexErr, s.buildIndexes(s.life))
+		s.noteIndexWait(s.life)
 		ctx, stop := context.WithTimeout(s.life, maintenanceTimeout)
 		s.recordProblem(&s.health.pruneErr, s.pruneIfDue(ctx))
 		stop()

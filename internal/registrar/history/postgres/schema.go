@@ -5,7 +5,6 @@ import (
 	"embed"
 	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,51 +14,6 @@ import (
 //
 //go:embed migrations/*.sql
 var migrations embed.FS
-
-// migrate applies the missing migrations in one transaction. Registrars may call it at the same time, so the version is
-// read again under an advisory lock. timeout limits only the first check, which usually finds nothing to do.
-func migrate(ctx context.Context, db executor, timeout time.Duration) error {
-	names, err := fs.Glob(migrations, "migrations/*.sql")
-	if err != nil {
-		return err
-	}
-	reading, stopReading := context.WithTimeout(ctx, timeout)
-	defer stopReading()
-	if version, err := versionOf(reading, db, len(names)); err != nil || version >= len(names) {
-		return err
-	}
-	ctx, stop := context.WithTimeout(ctx, maintenanceTimeout)
-	defer stop()
-	// While a migration waits for a table lock, the other registrars' statements queue behind it. The short timeout
-	// makes the migration fail before they do.
-	return db.with(setting("lock_timeout", "300ms")).transact(ctx, func(tx executor) error {
-		const lock = `SELECT pg_advisory_xact_lock(hashtext('tandem schema'), hashtext(current_schema()))`
-		// Waiting for the advisory lock blocks nobody, so it has no timeout ("0").
-		if _, err := tx.with(setting("lock_timeout", "0")).Exec(ctx, lock); err != nil {
-			return err
-		}
-		version, err := versionOf(ctx, tx, len(names))
-		if err != nil || version >= len(names) {
-			return err
-		}
-		for _, name := range names[version:] {
-			sql, err := migrations.ReadFile(name)
-			if err == nil {
-				_, err = tx.conn.Exec(ctx, string(sql))
-			}
-			if err != nil {
-				return fmt.Errorf("create or update the tables (%s): %w", name, err)
-			}
-		}
-		if err := indexIfSmall(ctx, tx); err != nil {
-			return fmt.Errorf("create the indexes: %w", err)
-		}
-		// migration counts the applied migrations. version is the last one that a registrar must know, and stays low so
-		// that earlier releases can still use the tables.
-		_, err = tx.Exec(ctx, `UPDATE tandem_meta SET version = greatest(version, 1), migration = $1`, len(names))
-		return err
-	})
-}
 
 // versionOf returns the number of the last applied migration, or zero without tables. newest is the last one that this
 // release knows. It fails if the encoding cannot hold UTF-8, or the tables need a later release.

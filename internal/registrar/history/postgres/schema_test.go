@@ -24,6 +24,23 @@ func loadRelease(t *testing.T, url string) {
 		FROM pg_database WHERE datname = current_database()`)
 }
 
+// loadLarge050 fills a schema with tables of release 0.5.0, which need a vacuum and get none.
+func loadLarge050(t *testing.T, url string) {
+	t.Helper()
+	loadRelease(t, url)
+	for _, name := range []string{"002_continuity", "003_tallies", "004_trees", "005_calls"} { // Those of release 0.5.0.
+		sql, err := migrations.ReadFile("migrations/" + name + ".sql")
+		check(t, err)
+		pgtest.Exec(t, url, string(sql))
+	}
+	// Deleted rows make the table large.
+	pgtest.Exec(t, url, `UPDATE tandem_meta SET migration = 5;
+		ALTER TABLE tandem_entries SET (autovacuum_enabled = false);
+		INSERT INTO tandem_entries (id, version, kind, account, head, reason)
+		SELECT gen_random_uuid(), 1, 'filler', '', '', repeat('x', 1500) FROM generate_series(1, 1000);
+		DELETE FROM tandem_entries WHERE kind = 'filler'`)
+}
+
 func TestMigrate_P9_changesAllOrNothingOfTheLastRelease(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
@@ -53,25 +70,15 @@ func TestMigrate_P9_changesAllOrNothingOfTheLastRelease(t *testing.T) {
 	check(t, s.check(t.Context()))
 }
 
+const countSortIndexes = `SELECT count(*) FROM pg_index WHERE indrelid = 'tandem_entries'::regclass AND indisvalid
+	AND indexrelid::regclass::text LIKE 'tandem_sorted_%'`
+
 func TestMigrate_P9_indexesALargeTableAfterwards(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
-	loadRelease(t, url)
-	for _, name := range []string{"002_continuity", "003_tallies", "004_trees", "005_calls"} { // Those of release 0.5.0.
-		sql, err := migrations.ReadFile("migrations/" + name + ".sql")
-		check(t, err)
-		pgtest.Exec(t, url, string(sql))
-	}
-	// Deleted rows make the table large.
-	pgtest.Exec(t, url, `UPDATE tandem_meta SET migration = 5;
-		ALTER TABLE tandem_entries SET (autovacuum_enabled = false);
-		INSERT INTO tandem_entries (id, version, kind, account, head, reason)
-		SELECT gen_random_uuid(), 1, 'filler', '', '', repeat('x', 1500) FROM generate_series(1, 1000);
-		DELETE FROM tandem_entries WHERE kind = 'filler'`)
+	loadLarge050(t, url)
 	check(t, withConnection(t.Context(), address(t, url), testkit.Timeout, func(db executor) error { return needTables(t.Context(), db) }))
-	const indexes = `SELECT count(*) FROM pg_index WHERE indrelid = 'tandem_entries'::regclass AND indisvalid
-		AND indexrelid::regclass::text LIKE 'tandem_sorted_%'`
-	if got := pgtest.Exec(t, url, indexes); got != "0" {
+	if got := pgtest.Exec(t, url, countSortIndexes); got != "0" {
 		t.Errorf("the migration has built %s indexes under its lock", got)
 	}
 	if got := pgtest.Exec(t, url, `SELECT version FROM tandem_meta`); got != "1" {
@@ -92,7 +99,7 @@ func TestMigrate_P9_indexesALargeTableAfterwards(t *testing.T) {
 		t.Errorf("of %d runs, the chosen id is at %d and the next run at %d; want 7, the newest first", len(found), position(chosen), position(next))
 	}
 	testkit.Eventually(t, "all indexes are built", func() bool {
-		return s.buildIndexes(t.Context()) == nil && pgtest.Exec(t, url, indexes) == "5"
+		return s.buildIndexes(t.Context()) == nil && pgtest.Exec(t, url, countSortIndexes) == "5"
 	})
 }
 

@@ -43,6 +43,10 @@ type health struct {
 	stranger error      // Names a registrar that has the leader term, and is not in this cluster.
 	emptied  error      // Says that new tables have replaced those which this registrar knew.
 	urlErr   error      // Why a changed URL is not used.
+
+	isOutdated bool          // The tables were found to need a migration, and have not had it.
+	blocked    *blockedError // What the migration waits for, or nil.
+	indexWait  error         // What the build of an index waits for.
 }
 
 func (h *health) init() {
@@ -190,7 +194,7 @@ func (s *Store) inspect(ctx context.Context) (sum summary, err error) {
 	others := s.cfg.Others()
 	// After a failover, all registrars seen since the last good check must confirm that no commit is lost.
 	s.known = union(s.known, others)
-	if err := migrate(ctx, s.background, s.cfg.Timeout); err != nil {
+	if err := s.migrate(ctx); err != nil {
 		return sum, err
 	}
 	ctx, stop := context.WithTimeout(ctx, s.cfg.Timeout)
@@ -288,8 +292,12 @@ func (s *Store) Status() store.Status {
 		EvictedCalls: s.evictedCalls.Load(),
 	}
 	switch {
+	case h.blocked != nil:
+		status.Problem = fmt.Errorf("%w; until then, this registrar is not ready", s.cfg.Address.wrapError(h.blocked))
 	case status.Failure != nil:
 		status.Problem = fmt.Errorf("%w; the history, keys and the queue wait for it", status.Failure)
+	case h.isOutdated:
+		status.Problem = fmt.Errorf("database %v: its tables are being updated", s.cfg.Address)
 	// origin identifies the database, and is empty until a check succeeds.
 	case sum.origin == "":
 		status.Problem = fmt.Errorf("database %v has not answered yet", s.cfg.Address)
@@ -306,7 +314,9 @@ func (s *Store) Status() store.Status {
 	case sum.isShort:
 		status.AddWarning(fmt.Errorf("the history is full, and reaches back only to %s; raise --history-size, or lower --history-age", status.Oldest.Format(time.RFC3339)))
 	}
-	if h.indexErr != nil {
+	if h.indexWait != nil {
+		status.AddWarning(fmt.Errorf("lists are slow without an index: %w", h.indexWait))
+	} else if h.indexErr != nil {
 		status.AddWarning(fmt.Errorf("lists are slow without an index; if this lasts, run the statement by hand: %w", h.indexErr))
 	}
 	if h.emptied != nil {

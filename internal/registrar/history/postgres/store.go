@@ -114,9 +114,11 @@ func Open(cfg Config) (_ *Store, err error) {
 		s.readers.pool.Close()
 		return nil, err
 	}
-	// These check the database's health, remove old entries, pick up a changed database URL, and flush buffered writes.
+	// These check the database's health, remove old entries, build indexes, pick up a changed database URL, and flush
+	// buffered writes.
 	s.running.Go(s.watch)
 	s.running.Go(s.keepPruning)
+	s.running.Go(s.keepIndexing)
 	s.running.Go(s.followURL)
 	s.writing.Go(s.write)
 	return s, nil
