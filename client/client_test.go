@@ -70,9 +70,8 @@ func TestClient_rightsAndFailover(t *testing.T) {
 	proxy.Close()
 	equal(t, must(run.Wait(ctx))(t), 2)
 
-	machine := w.machine(t, "web")
-	shared := machine.Named("jobs")
-	must(double.FindRun(ctx, shared, run.ID()))(t)
+	must(double.FindRun(ctx, w.machine(t, "web").Named("jobs"), run.ID()))(t)
+	machine := w.machine(t, "shop")
 	stranger := w.machine(t, "token-1") // Machines may not work for that owner.
 	for n, want := range map[*cluster.Node]error{machine: nil, stranger: cluster.ErrDenied} {
 		wantIs(t, errOf(double.Schedules(ctx, n.Named("jobs"))), want)

@@ -32,6 +32,7 @@ const (
 // A world is a server with the actor "jobs", the entities "room", and the pool "sh".
 type world struct {
 	*server.Server
+	dir   string
 	hangs sync.Map
 }
 
@@ -77,7 +78,7 @@ func newWorld(t *testing.T) *world {
 	shell := must(pool.Start(t.Context(), pool.Config{Command: []string{"sh", "-c"}, Protocol: pool.Lines, Workers: 4}, nil))(t)
 	t.Cleanup(func() { wantIs(t, shell.Close(context.Background()), nil) })
 	cfg := server.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Node: cluster.Config{Kinds: []cluster.Kind{room}, MaxMessage: 2 << 20}}
-	w := &world{Server: must(server.Start(testkit.Soon(t), cfg))(t)}
+	w := &world{Server: must(server.Start(testkit.Soon(t), cfg))(t), dir: cfg.Dir}
 	t.Cleanup(func() { wantIs(t, w.Close(), nil) })
 	must(w.Node().Spawn(t.Context(), "jobs", w.endpoints()...))(t)
 	must(w.Node().Spawn(t.Context(), "sh", shell.Endpoints()...))(t)

@@ -23,8 +23,8 @@ type ScheduleInfo struct {
 // "._-:". The argument and the options may take 4 KiB. p and the errors are as for [Func.Queue].
 //
 // Schedules belong to [Config.Owner], or to the token of a client. In a cluster with keys, all nodes can use those of the
-// default owner. On a joined machine, the servers' file keys/owners must allow any other owner, as it does in a new
-// cluster; otherwise the error matches [ErrDenied].
+// default owner. On a joined machine, the servers' file keys/owners must allow any other owner, and any that is the name
+// of a login; otherwise the error matches [ErrDenied]. A new cluster allows all owners but logins.
 func (f Func[Arg, Ret]) Schedule(ctx context.Context, p *Portal, name string, arg Arg, s Schedule) error {
 	_, err := requestFor[Arg](ctx, p, string(f), runapi.PutSchedule).withName(name).withSchedule(&s).withArg(&arg).send(ctx)
 	return err

@@ -26,6 +26,14 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	shop.await(`up`, job("echo up")...)
 
 	waiting := shop.expect(0, ``, "exec", "app", "-d", "--delay=1h", "--label=of-the-web", "--", "true")
+	// The owner is a login, so a new cluster refuses.
+	owners := filepath.Join(s.state, "keys", "owners")
+	const advice = `add the line shop to the file keys/owners`
+	shop.expect(7, advice, job("./td schedule list")...)
+	shop.await(advice, job("./td runs 2>&1")...)
+	shop.expect(0, `a-child`, job("./td logs -f $(./td exec app --queue -- 'echo a-child')")...)
+	succeed(t, os.WriteFile(owners, []byte("*\nexcept-logins\nshop\n"), 0o600))
+
 	shop.expect(0, `of-the-web`, job("./td runs -o json")...)
 	shop.expect(0, ``, job("./td cancel "+waiting+" --reason enough")...)
 	shop.await(`enough`, job("./td explain "+waiting)...)
@@ -36,14 +44,10 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	list := job("./td schedule list")
 	ann.expect(7, `the token of a job does not allow`, list...)
 
-	// An upgraded cluster has no such file.
-	owners := filepath.Join(s.state, "keys", "owners")
+	// Once more, as in a cluster that has come from release 0.5.0.
 	succeed(t, os.Remove(owners))
-	const advice = `add the line shop to the file keys/owners`
 	shop.expect(7, advice, list...)
 	shop.await(advice, job("./td batch "+batch+" 2>&1")...)
-	shop.await(advice, job("./td runs 2>&1")...)
-	shop.expect(0, `a-child`, job("./td logs -f $(./td exec app --queue -- 'echo a-child')")...)
 	succeed(t, os.WriteFile(owners, []byte("shop\n"), 0o600))
 	shop.expect(0, `leap`, list...)
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/enroll"
 )
 
@@ -38,8 +40,12 @@ func checkServerKeys(t *testing.T, made secret) {
 			t.Fatal(err)
 		}
 	}
-	if state, err := enroll.OpenSeeded(t.TempDir(), seed); err != nil || !state.IsOpenToMachines("shop") {
-		t.Errorf("want a server whose machines may work for all owners; the error is %v", err)
+	state, err := enroll.OpenSeeded(t.TempDir(), seed)
+	if err == nil {
+		_, _, err = state.Mint(enroll.Token{Kind: enroll.Login, Owner: "ann", Scopes: []keys.Scope{keys.Call}})
+	}
+	if err != nil || state.AccessOfMachines("shop") != owners.Open || state.AccessOfMachines("ann") == owners.Open {
+		t.Errorf("want a server whose machines may work for all owners but logins; the error is %v", err)
 	}
 	if got, want := read(t, seed+"/node-tokens"), "observe "+read(t, seed+"/metrics-token")+"\n"; got != want {
 		t.Errorf("nodes have the tokens %q, want %q", got, want)

@@ -13,7 +13,7 @@ import (
 // This file takes the keys of a server into a backup, and out of it.
 
 // backedUp lists the files that a backup has. A server makes its own certificate again, and gets its front from a flag.
-var backedUp = [...]string{keys.Node, keys.Registrar, keys.Tokens, caFile, caKeyFile, ledgerFile, rosterFile, selfFile, namesFile, ownersFile, seededFile}
+var backedUp = [...]string{keys.Node, keys.Registrar, keys.Tokens, caFile, caKeyFile, ledgerFile, rosterFile, selfFile, namesFile, ownersFile, loginsFile, seededFile}
 
 // Export returns the keys, tokens and machines of the cluster, as the contents of files by their names. It fails if one
 // is damaged, because such a backup could not be restored.

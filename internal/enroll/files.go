@@ -24,6 +24,7 @@ const (
 	selfFile    = "self.json"
 	namesFile   = "names"
 	ownersFile  = "owners"
+	loginsFile  = "logins"
 	nextKeyFile = "node.next"
 	clusterFile = "cluster.json"
 )

@@ -36,6 +36,9 @@ type Ledger struct {
 	Removals []RemovedServer `json:"removals,omitempty"`
 	// Owners lists those for which machines may work. Servers of release 0.5 drop it.
 	Owners OwnerList `json:"owners,omitzero"`
+	// Logins has the name of every login that the cluster has had, sorted. Servers of release 0.6 ignore it. On disk, it is
+	// the file logins.
+	Logins []string `json:"logins,omitempty"`
 }
 
 // A Server says where a server listens.
@@ -108,7 +111,8 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 
 		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), untold, tokens, now),
 		Removals: removals,
-		Owners:   l.Owners.mergedWith(other.Owners),
+		Owners:   l.Owners.mergedWith(other.Owners).withoutUnasked(),
+		Logins:   loginsOf(slices.Concat(l.Logins, other.Logins), all),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 )
 
 // This file has the owners for which machines may work (E18). An operator edits their file on any server, and the
@@ -18,14 +19,22 @@ import (
 
 const (
 	allOwners = "*"
+	// exceptLogins takes the names of logins out of allOwners. It has the form of a name, so that servers of release 0.6
+	// keep it and pass it on.
+	exceptLogins  = "except-logins"
+	defaultOwners = allOwners + "\n" + exceptLogins + "\n"
+	// unaskedOwners is what release 0.6.0 wrote in place of defaultOwners.
+	unaskedOwners = allOwners + "\n"
+	// chartMark is a file that a seed has if the chart has made its Secret.
+	chartMark = "owners.of-chart"
 	// maxOwnersSize keeps the ledger small enough to be shared.
 	maxOwnersSize = 64 << 10
 )
 
 // An OwnerList is the latest edit of the file of owners. The zero value allows no owner.
 type OwnerList struct {
-	Lines  string `json:"lines"`  // Each has a name or allOwners.
-	Edited int64  `json:"edited"` // In Unix milliseconds. It is later than each edit that its server knew.
+	Lines  string `json:"lines"`  // Each has a name, allOwners or exceptLogins.
+	Edited int64  `json:"edited"` // In Unix milliseconds. It is later than each edit that its server knew, and zero before the first.
 }
 
 // mergedWith returns the later of two edits. All servers break a tie in the same way.
@@ -36,11 +45,48 @@ func (l OwnerList) mergedWith(other OwnerList) OwnerList {
 	return l
 }
 
-// IsOpenToMachines reports whether a machine that names owner may list and manage its work.
-func (s *State) IsOpenToMachines(owner string) bool {
+// withoutUnasked returns l, or the default if l is what the first server of release 0.6.0 has written by itself. The
+// default wins the tie with that, also at servers of 0.6.0, and loses to every edit.
+func (l OwnerList) withoutUnasked() OwnerList {
+	if l == (OwnerList{Lines: unaskedOwners}) {
+		return OwnerList{Lines: defaultOwners}
+	}
+	return l
+}
+
+// AccessOfMachines returns whether a machine that names owner may list and manage its work.
+func (s *State) AccessOfMachines(owner string) owners.Access {
+	l, _ := s.storedLedger()      // First, because an update writes it last.
 	lines, _ := readOwners(s.dir) // After an error, no owner is allowed, and the upkeep reports that.
-	names := strings.Fields(lines)
-	return keys.CheckOwner(owner) == nil && (slices.Contains(names, allOwners) || slices.Contains(names, owner))
+	// After an upgrade, the file may be waiting for its first update.
+	if l != nil && l.Owners.Lines == lines {
+		lines = l.Owners.withoutUnasked().Lines
+	}
+	return accessOf(strings.Fields(lines), owner, s.isLogin(owner))
+}
+
+// accessOf returns what the lines of the file of owners allow for owner.
+func accessOf(lines []string, owner string, isLogin bool) owners.Access {
+	isExcepted := isLogin && slices.Contains(lines, exceptLogins)
+	switch {
+	case keys.CheckOwner(owner) != nil:
+		return owners.Closed
+	case slices.Contains(lines, owner) && owner != exceptLogins, slices.Contains(lines, allOwners) && !isExcepted:
+		return owners.Open
+	case isLogin:
+		return owners.ClosedLogin
+	}
+	return owners.Closed
+}
+
+// checkOwnersAndLogins returns the errors that the update which has returned l has ignored.
+func (s *State) checkOwnersAndLogins(l *Ledger) error {
+	_, failure := readOwners(s.dir)
+	remembered, err := s.logins.get(s.dir, loginsFile, readLogins)
+	if err == nil && len(*remembered) < len(l.Logins) {
+		err = fmt.Errorf("%s cannot be written; check the disk", filepath.Join(s.dir, loginsFile))
+	}
+	return errors.Join(failure, err)
 }
 
 // readOwners returns the lines of the file in dir that allow an owner. A missing file has none.
@@ -81,6 +127,10 @@ func (s *State) followOwners(seed string) error {
 	lines, err := readOwners(seed)
 	if err != nil {
 		return err
+	}
+	// A Secret does not say who has written it. With a comment in the file, it was not the chart.
+	if text, _ := readFile(seed, ownersFile, asText); text == unaskedOwners && exists(filepath.Join(seed, chartMark)) {
+		lines = defaultOwners
 	}
 	if own, err := readOwners(s.dir); err == nil && own == lines {
 		return nil

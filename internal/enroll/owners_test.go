@@ -6,13 +6,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 )
 
 // wantOpen checks for which owners each of the servers lets machines work.
 func wantOpen(t *testing.T, want string, servers ...*State) {
 	t.Helper()
 	for i, s := range servers {
-		open := slices.DeleteFunc([]string{"ann", "shop", "app:shop", "*", ""}, func(owner string) bool { return !s.IsOpenToMachines(owner) })
+		open := slices.DeleteFunc([]string{"ann", "shop", "app:shop", "*", ""}, func(owner string) bool { return s.AccessOfMachines(owner) != owners.Open })
 		if got := strings.Join(open, " "); got != want {
 			t.Errorf("server %d allows %q, want %q", i, got, want)
 		}
@@ -67,5 +71,114 @@ func TestOwners_followTheSeed(t *testing.T) {
 		must(0, writeFile(seed, ownersFile, []byte(owner)))
 		must(0, s.follow(seed))
 		wantOpen(t, owner, s)
+	}
+}
+
+// as060 gives s the owners that a server of release 0.6.0 would have stored.
+func as060(s *State, list OwnerList) {
+	l := must(s.Ledger())
+	l.Owners = list
+	must(0, writeFile(s.dir, ledgerFile, encodeStored(l)))
+	must(0, writeFile(s.dir, ownersFile, []byte(list.Lines)))
+	must(0, os.Remove(filepath.Join(s.dir, loginsFile)))
+}
+
+func addLogin(s *State, name string, expires time.Time) {
+	_, _, err := s.Mint(Token{Kind: Login, Owner: name, Scopes: []keys.Scope{keys.Call}, Expires: expires})
+	must(0, err)
+}
+
+func TestOwners_E18_aLoginNeedsTheWordOfAnAdmin(t *testing.T) {
+	t.Parallel()
+	first := newServer(t, "a", nil)
+	a := first.State
+	addLogin(a, "ann", time.Time{})
+	b := first.addServer("b").State
+	wantOpen(t, "shop", a, b)
+	for _, edit := range []struct{ text, want string }{
+		{defaultOwners + "ann\n", "ann shop"}, {"except-logins\n*\n", "shop"}, {"*\n", "ann shop"}, {"except-logins\n", ""},
+	} {
+		must(0, writeFile(b.dir, ownersFile, []byte(edit.text)))
+		must(0, b.Tell(t.Context()))
+		wantOpen(t, edit.want, a, b)
+	}
+}
+
+func TestOwners_E18_anUpgradeClosesLoginsUnlessAnAdminHasOpenedThem(t *testing.T) {
+	t.Parallel()
+	for edited, want := range map[int64]string{0: "shop", 1: "ann shop"} {
+		f := newServer(t, "a", nil)
+		addLogin(f.State, "ann", time.Time{})
+		old := OwnerList{Lines: "*\n", Edited: edited}
+		as060(f.State, old)
+		s := must(Open(f.State.stateDir()))
+		wantOpen(t, want, s) // Before any update.
+		now := must(s.merge(&Ledger{Version: formatVersion, Owners: old})).Owners
+		wantOpen(t, want, s, f.addServer("b").State)
+		// A server of 0.6.0 takes the list, keeps all of its lines, and finds * among them.
+		if old.mergedWith(now) != now || keys.CheckOwner(exceptLogins) != nil || !strings.HasPrefix(now.Lines, "*\n") {
+			t.Errorf("release 0.6.0 cannot go on with %+v", now)
+		}
+	}
+}
+
+func TestOwners_E18_theStarOfTheChartOpensNoLogin(t *testing.T) {
+	t.Parallel()
+	seed := newSeed(t, "ann~the-token-of-the-seed")
+	must(0, writeFile(seed, ownersFile, []byte("*\n")))
+	s := must(OpenSeeded(t.TempDir(), seed))
+	wantOpen(t, "ann shop", s)
+	must(0, writeFile(seed, chartMark, nil))
+	must(0, s.follow(seed))
+	wantOpen(t, "shop", s)
+	must(0, writeFile(seed, ownersFile, []byte("# logins too\n*\n")))
+	must(0, s.follow(seed))
+	wantOpen(t, "ann shop", s)
+}
+
+func TestLogins_E19_outlastTheirTokens(t *testing.T) {
+	t.Parallel()
+	for name, addAndEnd := range map[string]func(*testing.T, *State){
+		"revoked": func(_ *testing.T, s *State) {
+			addLogin(s, "ann", time.Time{})
+			must(s.Revoke("ann", "admin"))
+		},
+		"dropped from the ledger": func(t *testing.T, s *State) {
+			t.Helper()
+			addLogin(s, "ann", time.Now().Add(-2*keepExpired))
+			if slices.ContainsFunc(must(s.Ledger()).Tokens, func(t Token) bool { return t.Owner == "ann" }) {
+				t.Fatal("the ledger still has the token")
+			}
+		},
+		"deleted from the file": func(t *testing.T, s *State) {
+			t.Helper()
+			before := must(readFile(s.dir, keys.Tokens, asText))
+			must(keys.AddToken(s.dir, "ann", keys.Call))
+			wantOpen(t, "shop", s) // Before any update.
+			must(s.Ledger())
+			must(0, writeFile(s.dir, keys.Tokens, []byte(before)))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			first := newServer(t, "a", nil)
+			a, b := first.State, first.addServer("b").State
+			wantOpen(t, "ann shop", a, b)
+			addAndEnd(t, b)
+			must(0, b.Tell(t.Context()))
+			wantOpen(t, "shop", a, b, must(Open(b.stateDir())), must(Import(t.TempDir(), must(a.Export()))), first.addServer("c").State)
+		})
+	}
+}
+
+func TestLogins_aBadFileOpensNoLoginAndHoldsUpNoToken(t *testing.T) {
+	t.Parallel()
+	s := must(Create(t.TempDir(), nil))
+	must(0, os.Mkdir(filepath.Join(s.dir, loginsFile), 0o700))
+	addLogin(s, "ann", time.Time{})
+	must(s.Revoke("ann", "admin"))
+	wantOpen(t, "", s)
+	if s.checkOwnersAndLogins(new(Ledger)) == nil {
+		t.Error("the upkeep does not report the file")
 	}
 }

@@ -29,6 +29,8 @@ type State struct {
 
 	stored fileCache[Ledger] // Without its machines.
 	roster fileCache[Roster]
+	logins fileCache[[]string]
+	listed fileCache[[]string] // The names in the file of tokens.
 }
 
 // IsServer reports whether stateDir is that of a server, even if it is damaged.
@@ -78,7 +80,7 @@ func Create(stateDir string, grant *Grant) (*State, error) {
 			cert, key, err := newAuthority()
 			files[caFile] = string(cert)
 			files[caKeyFile] = string(key)
-			files[ownersFile] = allOwners + "\n"
+			files[ownersFile] = defaultOwners
 			files[ledgerFile] = string(encodeJSON(Ledger{Version: formatVersion, Owners: OwnerList{Lines: files[ownersFile]}}))
 			return errors.Join(err, writeFiles(dir, files))
 		}
@@ -196,7 +198,7 @@ func readLedger(dir string) (*Ledger, error) {
 
 // encodeStored returns the content of ledger.json.
 func encodeStored(l Ledger) []byte {
-	l.Machines = nil
+	l.Machines, l.Logins = nil, nil
 	return encodeJSON(l)
 }
 
@@ -207,7 +209,7 @@ func parseLedger(text []byte) (l Ledger, err error) {
 	return l, l.check()
 }
 
-// update applies change to the ledger, and makes the files of tokens and owners agree with the result (E5, E18).
+// update applies change to the ledger, and makes the files of tokens, owners and logins agree with the result (E5, E18, E19).
 func (s *State) update(change func(*Ledger) error) (Ledger, error) {
 	lock, err := s.lock()
 	if err != nil {
@@ -240,6 +242,8 @@ func (s *State) update(change func(*Ledger) error) (Ledger, error) {
 		return l, err
 	}
 	l = l.merge(new(Ledger), time.Now())
+	// A failure must not hold up a revocation. The upkeep reports it.
+	_ = s.rememberLogins(&l)
 	if !slices.Equal(l.Machines, roster.Machines) {
 		if err := writeFile(s.dir, rosterFile, encodeJSON(Roster{Version: formatVersion, Machines: l.Machines})); err != nil {
 			return l, err

@@ -114,16 +114,17 @@ func everyByWallClock(interval time.Duration, chore func() error) func() error {
 	}
 }
 
-// stamp returns a text that changes with the ledger, the roster and the files of tokens and owners.
+// stamp returns a text that changes with the ledger, the roster and the files of tokens, owners and logins.
 func (s *State) stamp() string {
-	return stampOf(s.dir, ledgerFile, rosterFile, keys.Tokens, ownersFile)
+	return stampOf(s.dir, ledgerFile, rosterFile, keys.Tokens, ownersFile, loginsFile)
 }
 
 // stampOf returns a text that changes with these files of dir. Files have coarse times, so it keeps changing for a moment.
 func stampOf(dir string, names ...string) (text string) {
 	for _, name := range names {
 		info, err := os.Stat(filepath.Join(dir, name))
-		if (name == rosterFile || name == ownersFile) && errors.Is(err, fs.ErrNotExist) {
+		isOptional := name == rosterFile || name == ownersFile || name == loginsFile
+		if isOptional && errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil || time.Since(info.ModTime()).Abs() < 2*time.Second {
@@ -184,7 +185,7 @@ func (s *Service) shareChanges(ctx context.Context, shared map[Server][sha256.Si
 			behind = append(behind, other)
 		}
 	}
-	_, failures := readOwners(s.State.dir) // The update has ignored this error.
+	failures := s.State.checkOwnersAndLogins(&l)
 	for i, err := range s.State.Share(ctx, &l, behind) {
 		if err == nil {
 			shared[behind[i]] = sum

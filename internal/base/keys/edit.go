@@ -40,6 +40,20 @@ func ListedTokens(dir string) (isListed func(Hash) bool, err error) {
 	return func(hash Hash) bool { return len(table.names[hash]) > 0 }, nil
 }
 
+// NamesIn returns the names of the tokens in the file of tokens in dir, also of expired ones. It skips lines with errors,
+// as servers do. A hash without its comment has no known name.
+func NamesIn(dir string) (names []string, err error) {
+	text, err := readText(filepath.Join(dir, Tokens), maxTokenFile)
+	if err != nil {
+		return nil, err
+	}
+	table, _ := parseTokens(text)
+	for _, ofToken := range table.names {
+		names = append(names, ofToken...)
+	}
+	return names, nil
+}
+
 // EditTokens adds and removes tokens in the file of tokens in dir. Its other lines stay.
 func EditTokens(dir string, add []Listed, remove []Hash) error {
 	path := filepath.Join(dir, Tokens)

@@ -23,6 +23,16 @@ const (
 	yes        = "yes"
 )
 
+// An Access says whether machines may work for an owner. Its value is the answer of a registrar.
+type Access string
+
+// The kinds of access. Registrars of release 0.6.0 do not tell the last two apart.
+const (
+	Open        Access = yes
+	Closed      Access = "no"
+	ClosedLogin Access = "login" // Even the schedules of the default owner are closed if a login has that name.
+)
+
 func prefix(realm string) string { return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) }
 
 // claimSubject returns where node answers if it works for owner. No other node can subscribe there.
@@ -56,22 +66,18 @@ func IsClaimed(ctx context.Context, bus hedge.Bus, realm string, node identity.U
 // askSubject returns where node asks the registrars. The brokers of release 0.5.0 allow that, unlike a new topic below api.
 func askSubject(realm, node string) string { return prefix(realm) + "reg.in.owner." + node }
 
-// Serve makes a registrar answer [IsOpen], until bus closes.
-func Serve(bus hedge.Bus, realm string, isOpen func(owner string) bool) error {
+// Serve makes a registrar answer [Ask], until bus closes.
+func Serve(bus hedge.Bus, realm string, accessOf func(owner string) Access) error {
 	_, err := bus.Subscribe(askSubject(realm, "*"), "", func(_, reply string, owner []byte) {
-		answer := "no"
-		if isOpen(string(owner)) {
-			answer = yes
-		}
-		_ = bus.Publish(reply, "", []byte(answer)) // The node has a deadline.
+		_ = bus.Publish(reply, "", []byte(accessOf(string(owner)))) // The node has a deadline.
 	})
 	return err
 }
 
-// IsOpen has node ask the registrars whether machines may work for owner. Those of release 0.5.0 do not answer.
-func IsOpen(ctx context.Context, bus hedge.Bus, realm string, node identity.UUID, owner string) (bool, error) {
+// Ask has node ask the registrars whether machines may work for owner. Those of release 0.5.0 do not answer.
+func Ask(ctx context.Context, bus hedge.Bus, realm string, node identity.UUID, owner string) (Access, error) {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	answer, err := bus.Request(ctx, askSubject(realm, node.String()), []byte(owner))
-	return string(answer) == yes, err
+	return Access(answer), err
 }

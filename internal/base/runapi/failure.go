@@ -73,7 +73,8 @@ func DenyOwner(owner string) Answer {
 // HintOwners says how an operator lets joined machines work for owner.
 func HintOwners(owner string) string {
 	return "an operator must add the line " + owner + " to the file keys/owners in the state directory of one server " +
-		"(with --keys-from or Helm, to the file owners in that directory or Secret), which needs no restart"
+		"(with --keys-from or Helm, to the file owners in that directory or Secret), which needs no restart; " +
+		"if a login has that name, the line lets every joined machine read the history of that login"
 }
 
 // Errorf returns an error that matches the error value of kind.

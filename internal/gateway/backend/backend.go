@@ -47,8 +47,7 @@ type nodeBackend struct {
 // Try implements [runapi.Backend]. The owner of a list, or of a request about schedules, is the one that its sender names in
 // Config.Owner, so the rule for pools that name their owner applies; see package owners.
 func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
-	needsClaim := r.Op == runapi.List || r.Op.IsAboutSchedules() && r.Owner != runapi.DefaultOwner
-	if !needsClaim {
+	if r.Op != runapi.List && !r.Op.IsAboutSchedules() {
 		return b.Backend.Try(ctx, r)
 	}
 	if identity.CheckName(r.Owner) != nil { // It becomes part of a subject, whose length is limited.
@@ -56,11 +55,12 @@ func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	}
 	q, self := queue.ClientOf(b.node.Journal()), b.node.ID().Node.UUID
 	if b.isForMachines {
-		isOpen, err := owners.IsOpen(ctx, q.Bus, q.Realm, self, r.Owner)
+		access, err := owners.Ask(ctx, q.Bus, q.Realm, self, r.Owner)
 		if err != nil {
 			return runapi.Outage(false, "no server says whether this node may work for %q; they are down, or need an update: %v", r.Owner, err)
 		}
-		if !isOpen {
+		isShared := r.Op.IsAboutSchedules() && r.Owner == runapi.DefaultOwner
+		if access == owners.ClosedLogin || access != owners.Open && !isShared {
 			return runapi.DenyOwner(r.Owner)
 		}
 	}

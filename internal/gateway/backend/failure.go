@@ -95,9 +95,6 @@ func (t *try) failureOfRequest(p *web.Problem) *runapi.Failure {
 		spec := t.spec()
 		f.Size, f.Limit = spec.Size(), limitIn(p.Detail)
 	case kind == runapi.Denied && t.Op.IsAboutSchedules() && strings.Contains(p.Detail, "key of a machine"):
-		if t.Owner == runapi.DefaultOwner { // Only servers of release 0.5.0 refuse that.
-			return runapi.Fail(runapi.Denied, "the servers are of a release that lets no joined machine use schedules: update them").Failure
-		}
 		return runapi.DenyOwner(t.Owner).Failure
 	}
 	return f

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/directory"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/transport/broker"
@@ -66,15 +67,18 @@ func (r *registrar) dialData(ctx context.Context, url, name string) error {
 	if s := r.cfg.Server; s != nil {
 		isNeeded := func() bool { return len(s.State.Roster().Machines) > 0 }
 		r.data.guard, err = machines.StartGuard(bus, machines.GuardConfig{
-			Realm: r.cfg.Realm, Broker: r.broker, IsNeeded: isNeeded, IsOpen: r.isOpenToMachines, Logger: r.cfg.Logger,
+			Realm: r.cfg.Realm, Broker: r.broker, IsNeeded: isNeeded, AccessOf: r.accessOfMachines, Logger: r.cfg.Logger,
 		})
 	}
 	return err
 }
 
-// isOpenToMachines reports whether any node may work for owner. The nodes of a plain registrar all have the shared key.
-func (r *registrar) isOpenToMachines(owner string) bool {
-	return r.cfg.Server == nil || r.cfg.Server.State.IsOpenToMachines(owner)
+// accessOfMachines returns whether any node may work for owner. The nodes of a plain registrar all have the shared key.
+func (r *registrar) accessOfMachines(owner string) owners.Access {
+	if r.cfg.Server == nil {
+		return owners.Open
+	}
+	return r.cfg.Server.State.AccessOfMachines(owner)
 }
 
 // recordMachines starts tracking the machines that joined this server. A plain registrar, without Config.Server, has no

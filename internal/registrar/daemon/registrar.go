@@ -218,7 +218,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
 		return err
 	}
-	if err := errors.Join(grant.Serve(r.data, r.cfg.Realm, r.keys.apiTokens()), owners.Serve(r.data, r.cfg.Realm, r.isOpenToMachines)); err != nil {
+	if err := errors.Join(grant.Serve(r.data, r.cfg.Realm, r.keys.apiTokens()), owners.Serve(r.data, r.cfg.Realm, r.accessOfMachines)); err != nil {
 		return err
 	}
 	// Explain what became of the work with a given id. The first service is for clients that may see only their own

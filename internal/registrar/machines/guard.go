@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -36,8 +37,8 @@ type Handler = func(subject, reply string, data []byte)
 type GuardConfig struct {
 	Realm    string
 	Broker   Broker
-	IsNeeded func() bool             // While it returns false, all requests pass.
-	IsOpen   func(owner string) bool // Whether machines may work for owner.
+	IsNeeded func() bool                      // While it returns false, all requests pass.
+	AccessOf func(owner string) owners.Access // Whether machines may work for owner.
 	Logger   *slog.Logger
 }
 
@@ -133,9 +134,9 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 				return
 			}
 			owner := ownerAsked(topic, data)
-			isNamed, err := g.worksFor(node, owner)
+			isNamed, isAllowed, err := g.decide(node, owner, isAboutSchedules(topic, data))
 			switch instead := narrowed(topic, data); {
-			case isNamed && g.cfg.IsOpen(owner):
+			case isAllowed:
 				handle(subject, reply, data)
 			case instead != nil:
 				handle(subject, reply, instead)

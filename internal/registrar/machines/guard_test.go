@@ -38,7 +38,7 @@ type gate struct {
 	t        *testing.T
 	guard    *Guard
 	isNeeded bool
-	excluded string // The owner for which no machine may work.
+	excluded string // A login for which no machine may work.
 	lookups  atomic.Int64
 	answers  chan []byte
 }
@@ -58,7 +58,16 @@ func atGate(t *testing.T, test func(*gate)) {
 		start := func(labels ...string) *Guard {
 			guard, err := StartGuard(g, GuardConfig{
 				Realm: "default", Broker: &server{labels: labels}, Logger: slog.New(slog.DiscardHandler),
-				IsNeeded: func() bool { return g.isNeeded }, IsOpen: func(owner string) bool { return owner != g.excluded },
+				IsNeeded: func() bool { return g.isNeeded },
+				AccessOf: func(owner string) owners.Access {
+					switch owner {
+					case g.excluded:
+						return owners.ClosedLogin
+					case "go":
+						return owners.Closed
+					}
+					return owners.Open
+				},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -238,5 +247,33 @@ func TestGuard_M8_opensOnlyTheOwnersThatANodeNames(t *testing.T) {
 		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Cancel: &queue.Cancel{Owner: "shop"}, Status: true}))
 		g.excluded = "shop"
 		wantAll("closed", "shop")
+	})
+}
+
+func TestGuard_M8_opensOnlyTheSchedulesOfTheDefaultOwner(t *testing.T) {
+	list := func(owner string) *queue.ScheduleRequest {
+		return &queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: owner}}
+	}
+	put := func(owner, by string) *queue.ScheduleRequest {
+		r := list("go")
+		r.Action, r.Put = queue.PutSchedule, new(queue.Schedule)
+		r.Put.Owner, r.Put.Template.Record.Run.By = owner, by
+		return r
+	}
+	declared := put("go", "go")
+	declared.Put.Name = "scans/nightly"
+	atGate(t, func(g *gate) {
+		for r, want := range map[*queue.ScheduleRequest]string{
+			declared: "refused", {Action: queue.PutSchedule}: "refused",
+			list("go"): "handled", list(""): "refused", list("alice"): "refused",
+			put("go", "go/ann"): "handled", put("alice", "go"): "refused", put("go", "alice"): "refused",
+		} {
+			g.want(want, "queue", machineInbox, queue.Marshal(request050{Schedule: r}))
+		}
+		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Schedule: list("go"), Status: true}))
+		g.want("refused", "runs", machineInbox, queue.Marshal(journal.RunQuery{By: "go"}))
+		g.excluded = "go"
+		g.want("closed", "queue", machineInbox, queue.Marshal(request050{Schedule: list("go")}))
+		g.want("closed", "queue", machineInbox, queue.Marshal(request050{Schedule: put("go", "go/ann")}))
 	})
 }

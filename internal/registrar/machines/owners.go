@@ -31,6 +31,29 @@ func whyClosed(owner string) string {
 	return "the key of a machine does not allow this for the owner " + owner + ": " + runapi.HintOwners(owner)
 }
 
+// decide reports whether node counts as working for owner, and whether it may then ask about that owner's work. After an
+// error, that is unknown.
+func (g *Guard) decide(node identity.UUID, owner string, isAboutSchedules bool) (isNamed, isAllowed bool, err error) {
+	if isAboutSchedules && owner == runapi.DefaultOwner { // Go programs share that owner without naming it.
+		return true, g.cfg.AccessOf(owner) != owners.ClosedLogin, nil
+	}
+	isNamed, err = g.worksFor(node, owner)
+	return isNamed, isNamed && g.cfg.AccessOf(owner) == owners.Open, err
+}
+
+// isAboutSchedules reports whether a question about topic is a single request about schedules.
+func isAboutSchedules(topic string, data []byte) bool {
+	if topic != "queue" {
+		return false
+	}
+	requests, err := queue.RequestsIn(data)
+	if err != nil || len(requests) != 1 {
+		return false
+	}
+	_, ok := requests[0].(*queue.ScheduleRequest)
+	return ok
+}
+
 // worksFor reports whether node has named owner. After an error, that is unknown.
 func (g *Guard) worksFor(node identity.UUID, owner string) (bool, error) {
 	isName := keys.CheckOwner(owner) == nil

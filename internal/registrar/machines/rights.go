@@ -6,7 +6,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/failures"
@@ -164,8 +163,6 @@ func allowsRequest(r queue.Request) bool {
 	// The cancel must name a run or a batch. Otherwise it would select all work of an owner.
 	case queue.CancelRuns:
 		return r.Cancel.Run != identity.UUID{} || r.Cancel.Batch != identity.UUID{}
-	case *queue.ScheduleRequest:
-		return ownerOfSchedule(r) == runapi.DefaultOwner // Go programs share that owner by default.
 	}
 	return false
 }

@@ -130,30 +130,6 @@ func TestRights_M1_needAWholeID(t *testing.T) {
 	}
 }
 
-func TestRights_M1_openOnlyTheSchedulesOfTheDefaultOwner(t *testing.T) {
-	t.Parallel()
-	list := func(owner string) *queue.ScheduleRequest {
-		return &queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: owner}}
-	}
-	put := func(owner, by string) *queue.ScheduleRequest {
-		r := list("go")
-		r.Action, r.Put = queue.PutSchedule, new(queue.Schedule)
-		r.Put.Owner, r.Put.Template.Record.Run.By = owner, by
-		return r
-	}
-	declared := put("go", "go")
-	declared.Put.Name = "scans/nightly"
-	for r, want := range map[*queue.ScheduleRequest]bool{
-		declared:   false,
-		list("go"): true, list(""): false, list("alice"): false,
-		put("go", "go/ann"): true, put("alice", "go"): false, put("go", "alice"): false, {Action: queue.PutSchedule}: false,
-	} {
-		if got := rules()["queue"].allows(queue.Marshal(request050{Schedule: r})); got != want {
-			t.Errorf("%+v with %+v is allowed: %v, want %v", r, r.Put, got, want)
-		}
-	}
-}
-
 func TestRights_ignoreKeysThatOnlyAnotherReleaseKnows(t *testing.T) {
 	t.Parallel()
 	if !rules()["queue"].allows(queue.Marshal(map[int]bool{12: true, 999: true})) {
