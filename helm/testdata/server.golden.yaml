@@ -622,6 +622,7 @@ spec:
                   optional: true
                   items:
                     - {key: owners, path: owners}
+                    - {key: owners, path: owners.of-chart}
   volumeClaimTemplates:
     - metadata:
         name: state
