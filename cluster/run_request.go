@@ -49,7 +49,7 @@ func newRunRequest(ctx context.Context, p *Portal, op runapi.Op, endpoint string
 		}
 		r.Sender = p.node.sender(ctx, op)
 	}
-	if user, ok := ctx.Value(userKey{}).(string); ok {
+	if user, ok := ctx.Value(driver.UserKey{}).(string); ok {
 		r.User = user
 	}
 	r.Actor = p.id.Name

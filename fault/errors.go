@@ -46,7 +46,8 @@ var (
 // [context.Canceled], so code that does not know this type handles it correctly.
 type Canceled struct {
 	// Canceller is the actor that asked for the cancel. It is never empty, and relays never change it. If
-	// that actor was itself canceled, [Canceled.Origin] returns the first request.
+	// that actor was itself canceled, [Canceled.Origin] returns the first request. An actor that cancels on behalf
+	// of a user has the name OWNER/USER here.
 	Canceller identity.ActorID
 	// Cause is the canceller's reason, or nil for a plain request.
 	Cause error

@@ -83,7 +83,8 @@ func (a ActorID) String() string {
 	if a.IsZero() {
 		return "nobody"
 	}
-	if a.Node.Name == "" || a.UUID == a.Node.UUID { // The node's own actor.
+	isNode := a.UUID == a.Node.UUID && a.Name == a.Node.Name // A node that cancels for a user has that user's name.
+	if a.Node.Name == "" || isNode {
 		return a.Name
 	}
 	return a.Name + "@" + a.Node.Name

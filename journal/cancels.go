@@ -43,8 +43,13 @@ func (e *Event) isPlainClose() bool {
 		opener = e.Actor
 	}
 	_, why := e.Asked()
-	isByOpener := e.Context != (identity.UUID{}) && e.Canceller.Equal(opener)
+	isByOpener := e.Context != (identity.UUID{}) && isItself(e.Canceller, opener)
 	return isByOpener && e.Origin.IsZero() && why == "requested"
+}
+
+// isItself reports whether the canceller is that actor, and does not act for a user, whose name it would have.
+func isItself(canceller, actor identity.ActorID) bool {
+	return canceller.Equal(actor) && canceller.Name == actor.Name
 }
 
 // reasonIdle is the reason with which a node ends an entity that is not used.
@@ -55,7 +60,7 @@ const reasonIdle = "it was idle"
 // they must not displace cancels.
 func (e *Event) IsRoutineEnd() bool {
 	who, why := e.Asked()
-	isNode := !who.IsZero() && who.UUID == who.Node.UUID
+	isNode := !who.IsZero() && isItself(who, identity.ActorID{Name: who.Node.Name, UUID: who.Node.UUID})
 	if isNode && why == reasonIdle {
 		return true
 	}
@@ -63,7 +68,7 @@ func (e *Event) IsRoutineEnd() bool {
 		return false
 	}
 	isOwnNode := isNode && who.Node == e.Actor.Node
-	return who.Equal(e.Actor) || isOwnNode && why == "requested"
+	return isItself(who, e.Actor) || isOwnNode && why == "requested"
 }
 
 // add records e if it belongs to a cancel that has fewer than maxCancelEvents events. A new cancel evicts the

@@ -269,7 +269,7 @@ func (s *Side) decodeError(msg *actorcontext.Message) error {
 		if !canceled {
 			c = &fault.Canceled{Canceller: s.Peer(), Cause: boxed, Wave: identity.New(), Hop: 1}
 		}
-		c.Canceller = s.Peer()         // A peer cannot cancel in another actor's name.
+		c.Canceller = cancellerAt(s.Peer(), c.Canceller)
 		c.Source, c.Path = s.Me(), nil // This is the canceled task, so the way back starts here.
 		if s.claimFirstCancel() {      // Otherwise the peer only needs its ack.
 			s.trail.Reached(c)

@@ -200,7 +200,7 @@ func (t *Term) canceled() *fault.Canceled {
 		same := *c
 		return &same
 	}
-	return driver.NewCancel(t.node.ID, cause)
+	return driver.NewCancel(t.node.Canceller(t.ctx, t.node.ID), cause)
 }
 
 // reason returns why the term was canceled.

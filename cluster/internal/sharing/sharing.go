@@ -126,7 +126,8 @@ func (m *Manager[K, V]) start(ctx context.Context, key K) *instance[V] {
 	}
 	// Open must outlive its first user, so only inst.stop cancels its ctx. The value under the key inst lets join
 	// recognize a Use from within this Open.
-	ctx, inst.stop = context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), inst, true))
+	ctx = driver.WithoutUser(context.WithoutCancel(ctx))
+	ctx, inst.stop = context.WithCancelCause(context.WithValue(ctx, inst, true))
 	if m.open == nil {
 		m.open = make(map[K]*instance[V])
 	}
