@@ -79,6 +79,9 @@ func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 // The schedule goes on while no such actor is up. It changes when all of them declare another, and is removed about two
 // minutes after none declares it. Spawning the actor fails with [ErrMisuse] if s is invalid, if the endpoint has two
 // schedules, or if the actor is an entity. If no server answers, the node logs that, and keeps trying.
+//
+// A typo that an earlier release has accepted, as in "0 9, 17 * * *", does not keep the actor from starting. The node logs
+// it, and the servers refuse the schedule unless they already have it with that expression.
 func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		if p.Schedule != nil {
@@ -94,7 +97,7 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 		if _, err := time.LoadLocation("Europe/London"); err != nil { // This machine knows no zones, so only servers can tell.
 			zone = ""
 		}
-		if err := errors.Join(cron.Check(s.Cron, zone, s.Overlap), p.Schedule.Options.Check()); err != nil {
+		if err := errors.Join(cron.CheckLenient(s.Cron, zone, s.Overlap), p.Schedule.Options.Check()); err != nil {
 			return fmt.Errorf("%w: WithSchedule: %w", ErrMisuse, err)
 		}
 		return o.checkForSchedule()

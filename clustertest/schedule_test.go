@@ -62,3 +62,19 @@ func TestSchedule_keepsUniqueAndExpiresIn(t *testing.T) {
 		}
 	})
 }
+
+func TestSchedule_refusesATypoWhileItsActorWorks(t *testing.T) {
+	inShop(t, func(s *shop) {
+		typo, to := cluster.Schedule{Cron: "0, 30 * * * *"}, s.front.Named("shop")
+		s.spawn(s.back, grind.Serve(s.work).WithSchedule(typo))
+		if err := grind.Schedule(s.Context(), to, "added", 0, typo); !errors.Is(err, cluster.ErrMisuse) {
+			s.Errorf("Schedule returns %v", err)
+		}
+		_, err := grind.Call(s.Context(), to, 0)
+		s.must(err)
+		time.Sleep(time.Minute)
+		if all := s.schedules(); len(all) != 0 {
+			s.Errorf("the schedules are %+v, want none", all)
+		}
+	})
+}

@@ -73,6 +73,8 @@ func TestSchedules_refuseWhatCannotRun(t *testing.T) {
 		want, from, to string
 	}{
 		{400, "cron expression", "@yearly", "* * *"},
+		{400, "0 9,17", "@yearly", "0 9, 17 * * *"},
+		{400, "no field for the year", "@yearly", "0 12 * * ? *"},
 		{404, "actor-not-found", "math", "nobody"},
 		{404, "endpoint-not-found", "double", "typo"},
 		{404, "no node starts entities", "math", "entity:cart:1"},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/cron"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -52,6 +53,12 @@ func (a *Actor) schedules() (all []goworker.Schedule) {
 func (d *declarer) add(ctx context.Context, a *Actor) error {
 	if a.schedules() == nil {
 		return nil
+	}
+	for _, s := range a.schedules() {
+		if typo := cron.Typo(s.Cron); typo != nil {
+			// The actor still starts, because an earlier release has started it with this expression.
+			d.node.Cfg.Logger.Warn("schedule has a typo", slog.String("schedule", s.Actor+"/"+s.Endpoint), slog.String("reason", typo.Error()))
+		}
 	}
 	select {
 	case d.turn <- struct{}{}:

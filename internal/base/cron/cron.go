@@ -12,6 +12,7 @@
 package cron
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,12 +41,32 @@ type Expr struct {
 	zone   *time.Location
 }
 
-// Check returns an error unless these are the settings of a schedule. timezone and overlap may be empty.
+// Check returns an error unless these are the settings of a new schedule. timezone and overlap may be empty.
 func Check(text, timezone, overlap string) error {
+	return cmp.Or(CheckLenient(text, timezone, overlap), Typo(text))
+}
+
+// CheckLenient is like [Check], but accepts a [Typo] with which some release has let a schedule tick. A program may
+// declare or add such a schedule at each start. Only the dispatcher knows whether that schedule is new.
+func CheckLenient(text, timezone, overlap string) error {
 	if !slices.Contains([]string{"", Skip, Wait, Replace}, overlap) {
 		return fmt.Errorf("overlap %.40q: give skip, wait or replace", overlap)
 	}
-	_, err := Parse(text, timezone)
+	stored, err := ParseStored(text, timezone)
+	if err != nil {
+		return err
+	}
+	// Only release 0.5.0 has accepted such a range, and it had no seconds.
+	isNewRange := hasWildcardRange(text) && len(strings.Fields(text)) == 6
+	if isNewRange || !stored.ticks() {
+		return stored.Refusal
+	}
+	return nil
+}
+
+// Typo returns the reason why a new schedule cannot have the expression text, or nil.
+func Typo(text string) error {
+	_, err := Parse(text, "")
 	return err
 }
 
@@ -57,7 +78,7 @@ func Parse(text, timezone string) (*Expr, error) {
 		return nil, err
 	}
 	if err := e.checkNew(text); err != nil {
-		return nil, err
+		return nil, invalid(text, err)
 	}
 	return e, nil
 }
@@ -76,19 +97,22 @@ func parse(text, timezone string) (*Expr, error) {
 }
 
 func invalid(text string, why error) error {
-	return fmt.Errorf(`cron expression %.60q: %w; give one like "30 3 * * mon-fri", "@daily" or "@every 10m"`, text, why)
+	return fmt.Errorf("cron expression %.60q: %w; %s", text, why, adviceFor(text))
 }
 
 // checkNew refuses text, from which e was parsed, if it has a likely typo or would never tick.
 func (e *Expr) checkNew(text string) error {
-	if strings.Contains(text, "*-") || strings.Contains(text, "?-") {
-		return invalid(text, errors.New(`a range cannot begin with a wildcard, and a step is written like "*/5"`))
+	if err := typoIn(text); err != nil {
+		return err
 	}
-	if e.every == 0 && e.fields.next(time.Unix(0, 0).UTC()).IsZero() {
-		return invalid(text, errors.New("no date matches it"))
+	if !e.ticks() {
+		return errors.New("no date matches it")
 	}
 	return nil
 }
+
+// ticks reports whether e ever ticks.
+func (e *Expr) ticks() bool { return e.every != 0 || !e.fields.next(time.Unix(0, 0).UTC()).IsZero() }
 
 // read sets either e.every or e.fields.
 func (e *Expr) read(text string) (err error) {

@@ -7,13 +7,15 @@ import (
 	"time"
 )
 
-// A Stored is the expression of a stored schedule, which release 0.5.0 may have accepted and read in another way.
+// A Stored is the expression of a stored schedule, which an earlier release may have accepted or read in another way.
 type Stored struct {
 	*Expr
 	// Refusal is the error of [Parse]. The expression then keeps its earlier meaning, so that an upgrade stops no schedule.
 	Refusal error
 	// Change says how the days differ from those of 0.5.0. It is empty if they are the same.
 	Change string
+	// Widest ticks whenever Expr does or release 0.5.0 did. It is nil without a Change.
+	Widest *Expr
 }
 
 // ParseStored reads the expression of a stored schedule. It accepts all that any release has accepted.
@@ -26,21 +28,21 @@ func ParseStored(text, timezone string) (Stored, error) {
 	if parts := strings.Fields(text); len(parts) == 5 {
 		earlier.fields.needsBothDays = hasPlainWildcard(parts[2] + "," + parts[4])
 	}
-	stored := Stored{Expr: current, Refusal: current.checkNew(text)}
-	if stored.Refusal != nil {
-		stored.Expr = &earlier
-	} else if earlier != *current && differInDays(&current.fields, &earlier.fields) {
-		stored.Change = fmt.Sprintf("%q now ticks on days that match %s, as in a crontab; in release 0.5.0, they had to match %s",
-			text, current.dayRule(), earlier.dayRule())
+	if err := current.checkNew(text); err != nil {
+		return Stored{Expr: &earlier, Refusal: invalid(text, err)}, nil
+	}
+	stored := Stored{Expr: current}
+	if earlier == *current || !differInDays(&current.fields, &earlier.fields) {
+		return stored, nil
+	}
+	if current.fields.needsBothDays {
+		stored.Widest = &earlier
+		stored.Change = fmt.Sprintf("%q still ticks on days that match either day field, as in release 0.5.0; in a crontab, they must match both", text)
+	} else {
+		stored.Widest = current
+		stored.Change = fmt.Sprintf("%q now ticks on days that match either day field, as in a crontab; in release 0.5.0, they had to match both", text)
 	}
 	return stored, nil
-}
-
-func (e *Expr) dayRule() string {
-	if e.fields.needsBothDays {
-		return "both day fields"
-	}
-	return "either day field"
 }
 
 // hasPlainWildcard reports whether any item of a list is a wildcard without a step above 1. In release 0.5.0, that made a

@@ -64,7 +64,8 @@ that is about to expire, and registrars and nodes of a release that is too old.
 Warnings fail the check only with --strict. They are about a history that has
 lost records or is shorter than asked, clocks that differ, registrars that do
 not vote, a queue that is nearly full, runs on hold, nodes on which runs fail,
-other unknown runs, and queued runs without lasting storage.
+other unknown runs, queued runs without lasting storage, and schedules whose
+cron expressions need review.
 
 Each cause is printed once, without its effects. -o json has all that each
 registrar has found.

@@ -123,7 +123,7 @@ func ReadSchedule(s worker.Schedule) (read queue.PoolSchedule, err error) {
 			return read, fmt.Errorf("expires %.100q: %w", s.Expires, err)
 		}
 	}
-	return read, cmp.Or(cron.Check(s.Cron, s.Timezone, s.Overlap), jobs.CheckUniqueTicks(s.Unique, s.Overlap))
+	return read, cmp.Or(cron.CheckLenient(s.Cron, s.Timezone, s.Overlap), jobs.CheckUniqueTicks(s.Unique, s.Overlap))
 }
 
 // checkSchedules checks the cron schedules in a worker's first frame. Each must be valid, and be the only one of a

@@ -70,5 +70,15 @@ func (s *Status) Problems() (problems []string) {
 	if sum.Waiting > 0 && !s.Lasts {
 		problems = append(problems, fmt.Sprintf("the queued runs (%d) end with the last registrar: give registrars --state-dir, on Kubernetes with persistence, or --database", sum.Waiting))
 	}
+	return append(problems, s.Suspect.problems()...)
+}
+
+func (s *SuspectSchedules) problems() (problems []string) {
+	for _, one := range s.Named {
+		problems = append(problems, fmt.Sprintf("the schedule %s of %s needs review: %s", one.Name, one.Owner, one.Reason))
+	}
+	if rest := s.Count - len(s.Named); rest > 0 {
+		problems = append(problems, fmt.Sprintf("schedules that are not named here (%d) need review: tandem schedule list and the servers' logs say why", rest))
+	}
 	return problems
 }

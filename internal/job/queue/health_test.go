@@ -24,6 +24,7 @@ func TestProblems_areThoseThatNeedAnOperator(t *testing.T) {
 		"failing":          {queue.Status{Queues: of(queue.Queue{Failing: []string{"a"}})}, "at model@a, but"},
 		"unserved":         {queue.Status{Queues: of(queue.Queue{Unserved: []string{"no render"}})}, "model wait for a pool that takes them (no render)"},
 		"many failing":     {queue.Status{Queues: of(queue.Queue{Failing: strings.Fields("a b c d e f g")})}, "model@e, and 2 more"},
+		"suspects":         {queue.Status{Suspect: queue.SuspectSchedules{Count: 3}}, "(3) need review"},
 		"in memory":        {queue.Status{Queues: of(queue.Queue{Waiting: 9})}, "--state-dir"},
 	} {
 		got := c.status.Problems()

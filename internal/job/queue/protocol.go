@@ -357,6 +357,8 @@ type Status struct {
 	Hold Hold `json:"hold,omitzero" cbor:"20,keyasint,omitzero" doc:"The latest cause of a hold, while runs are on hold."`
 
 	Schedules *FailingSchedules `json:"-" cbor:"21,keyasint,omitempty"` // Nil in a sample, and from release 0.5.0.
+
+	Suspect SuspectSchedules `json:"suspect_schedules,omitzero" cbor:"22,keyasint,omitzero" doc:"The schedules whose cron expressions need review."`
 }
 
 // A Queue describes the queued runs of one name.

@@ -134,6 +134,18 @@ type ScheduleState struct {
 // number would leave a nightly job broken for days.
 func (s *ScheduleState) KeepsFailing() bool { return !s.Paused && s.Failures >= 2 }
 
+// SuspectSchedules has the schedules that may not tick at the times that their authors have meant.
+type SuspectSchedules struct {
+	Count int               `json:"count" cbor:"1,keyasint,omitempty"`
+	Named []SuspectSchedule `json:"named,omitempty" cbor:"2,keyasint,omitempty" doc:"The first few of them."`
+}
+
+// A SuspectSchedule is a stored schedule with a warning, or a declared one that the dispatcher refuses for a typo.
+type SuspectSchedule struct {
+	ScheduleKey
+	Reason string `json:"reason" cbor:"1,keyasint" doc:"What is wrong with its expression, and whether it ticks."`
+}
+
 // FailingSchedules has the schedules for which [ScheduleState.KeepsFailing] is true.
 type FailingSchedules struct {
 	Count int             `cbor:"1,keyasint,omitempty"`

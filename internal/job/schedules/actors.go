@@ -57,7 +57,7 @@ func specOf(s *goworker.Schedule) (job.Spec, error) {
 		identity.CheckName(s.Actor),
 		identity.CheckName(s.Endpoint),
 		job.CheckPublic(s.Actor, s.Endpoint),
-		cron.Check(s.Cron, s.Timezone, s.Overlap),
+		cron.CheckLenient(s.Cron, s.Timezone, s.Overlap),
 		o.Check(),
 		parse(&spec.RetryOn, "retry on", o.RetryOn, job.ParseRetryOn),
 		runs.CheckLabel(o.Label),

@@ -51,7 +51,8 @@ type Definition struct {
 	RequeueOnDrain *bool `json:"requeue_on_drain,omitempty" doc:"As the header X-Tandem-Requeue-On-Drain."`
 }
 
-// Check returns an error if no cluster would take d under that name.
+// Check returns an error if no cluster would take d under that name. A cluster takes a typo in the expression only for
+// a schedule that has it already, so the dispatcher refuses those.
 func (d *Definition) Check(name string) error {
 	_, err := d.work(name)
 	return err
@@ -86,7 +87,7 @@ func (d *Definition) work(name string) (*job.Work, error) {
 	return w, cmp.Or(
 		checkName(name),
 		identity.CheckName(actorname.Canonical(d.Actor)),
-		cron.Check(d.Cron, d.Timezone, d.Overlap),
+		cron.CheckLenient(d.Cron, d.Timezone, d.Overlap),
 		parse(&w.Timeout, "timeout", withUnit(d.Timeout), parsePositive),
 		parse(&w.RetryOn, "retry on", d.RetryOn, job.ParseRetryOn),
 		parse(&w.RetryDelay, "retry delay", withUnit(d.RetryDelay), job.ParseRetryDelay),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/cron"
 	"github.com/tandem-actors/tandem/internal/base/memlimit"
 	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
@@ -214,6 +215,11 @@ func (s *Set) declare(name string, cfg pool.Config, ready *pool.Pool) {
 		p.Schedules = make(map[string]queue.PoolSchedule)
 		for _, d := range ready.Schedules() {
 			p.Schedules[d.Endpoint], _ = pool.ReadSchedule(d) // The pool has checked it.
+			if typo := cron.Typo(d.Cron); typo != nil {
+				// Log: The code declares a schedule whose cron expression has a typo. The functions work, but the servers
+				// refuse the schedule unless they already have it with that expression.
+				s.log.Warn("schedule has a typo", slog.String("schedule", name+"/"+d.Endpoint), slog.String("reason", typo.Error()))
+			}
 		}
 	}
 	s.Declare(p)

@@ -66,7 +66,7 @@ type schedule struct {
 	expr             *cron.Expr  // Nil if this registrar cannot read it.
 	next, asOf       time.Time   // The last result of nextTick, and its argument.
 	problem          string      // Why it cannot queue a run.
-	warning          string      // What an upgrade has changed about its expression.
+	warning          string      // Why its expression needs review.
 	unconfirmedSince time.Time   // Since when its pool is up, and no node is known to declare it.
 	clockBehindSince time.Time   // Since when the clock is before the time at which it was added.
 }
@@ -160,9 +160,9 @@ func (st *scheduleTable) nextWake() (_ time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// readExpression parses the cron expression of d into c. Release 0.5.0 read some expressions differently, so it sets a
-// warning if a new schedule could not use this one (Refusal), or if it now ticks on other days (Change) and the owner
-// did not accept these yet.
+// readExpression parses the cron expression of d into c. It sets a warning if a new schedule could not use this one
+// (Refusal), or if release 0.5.0 had other days for it (Change) and the owner did not accept the new ones yet. In both
+// cases, c keeps all its ticks.
 func (c *schedule) readExpression(d *scheduleData, logger *slog.Logger) {
 	stored, err := cron.ParseStored(d.Cron, d.Timezone)
 	c.expr, c.warning = stored.Expr, ""
@@ -172,10 +172,11 @@ func (c *schedule) readExpression(d *scheduleData, logger *slog.Logger) {
 	case stored.Refusal != nil:
 		c.warning = "warning: it ticks as before, but its expression is no longer valid: " + stored.Refusal.Error()
 	case stored.Change != "" && !d.DaysAccepted:
-		c.warning = "warning: " + stored.Change + "; change the expression, or resume the schedule to accept the new days"
+		c.expr = stored.Widest
+		c.warning = "warning: " + stored.Change + "; change the expression, or resume the schedule to accept the days of a crontab"
 	}
 	if c.warning != "" {
-		// Log: Release 0.5.0 has stored a cron expression that now ticks on other days, or is no longer valid.
+		// Log: An earlier release has stored a cron expression that has a typo, or that means other days today.
 		logger.Warn("schedule needs review", slog.String("schedule", d.Name), slog.String("owner", d.Owner), slog.String("reason", c.warning))
 	}
 }

@@ -21,6 +21,7 @@ const declareWithin = 4 * queue.RedeclareEvery
 type declaration struct {
 	pools      map[string][]queue.Schedule
 	pending    map[string][]queue.Schedule // Those of pools that have not been seen up since. The store may lack them.
+	typos      map[*queue.Schedule]error   // The schedules in pools whose expressions a new schedule cannot have.
 	receivedAt time.Time
 }
 
@@ -29,7 +30,7 @@ type declaration struct {
 func (st *scheduleTable) noteDeclared(d *queue.Declared) {
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
-	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, receivedAt: st.round.now}
+	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, typos: typosIn(d), receivedAt: st.round.now}
 	st.hasNewDeclarations, st.compared = true, nil
 }
 
@@ -77,7 +78,7 @@ func (st *scheduleTable) followDeclarations() {
 		}
 		// A declaration may arrive before its pool is known to run on that node. It stays pending until then.
 		for pool, all := range d.pending {
-			if st.round.writtenBytes < roundBytes && slices.ContainsFunc(st.pools.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node }) {
+			if st.round.writtenBytes < roundBytes && st.isUpOn(pool, node) {
 				st.addDeclared(all)
 				delete(d.pending, pool)
 			}
@@ -86,6 +87,11 @@ func (st *scheduleTable) followDeclarations() {
 	if st.needsComparison() {
 		st.updateAllDeclared()
 	}
+}
+
+// isUpOn reports whether the pool runs on that node.
+func (st *scheduleTable) isUpOn(pool string, node identity.NodeID) bool {
+	return slices.ContainsFunc(st.pools.actorsOf(pool), func(a identity.ActorID) bool { return a.Node == node })
 }
 
 // needsComparison reports whether updateAllDeclared could have another result than the last time.
@@ -126,8 +132,8 @@ func (st *scheduleTable) addDeclared(all []queue.Schedule) {
 			continue
 		}
 		if refused := st.put(&all[i], true); refused.Refusal != 0 {
-			// Log: A function declares a schedule, and the cluster has no room for it, or does not know its time zone. Its
-			// node tries again twice a minute.
+			// Log: A function declares a schedule, and the cluster has no room for it, does not know its time zone, or finds
+			// a typo in its cron expression. Its node tries again twice a minute.
 			st.cfg.Logger.Warn("schedule not added", slog.String("schedule", all[i].Name), slog.String("reason", refused.Why))
 		}
 	}

@@ -19,6 +19,11 @@ func putsExpression(text string) *queue.ScheduleRequest {
 // inheritsSchedule starts a dispatcher on a schedule as release 0.5.0 has stored it.
 func (w *world) inheritsSchedule(text string) {
 	w.expect(0, putsSchedule("s", cron.Replace))
+	w.storesExpression(text)
+}
+
+// storesExpression starts a dispatcher on the stored schedule, with an expression that an earlier release has accepted.
+func (w *world) storesExpression(text string) {
 	for _, e := range w.entries {
 		if e.Note != nil && e.Note.Kind == store.NoteSchedule {
 			var d scheduleData
@@ -37,7 +42,7 @@ func (w *world) scheduleWarns(want bool) {
 	}
 }
 
-func TestSchedule_warnsOfChangedDaysUntilTheyAreAccepted(t *testing.T) {
+func TestSchedule_keepsItsDaysUntilTheNewOnesAreAccepted(t *testing.T) {
 	const firstSunday = "0 3 1-7 * */7"
 	for name, accept := range map[string]queue.Request{
 		"resumed": onSchedule(queue.ResumeSchedule), "changed": putsExpression("0 3 8-14 * */7"),
@@ -45,8 +50,9 @@ func TestSchedule_warnsOfChangedDaysUntilTheyAreAccepted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
 				w.inheritsSchedule(firstSunday)
-				if next := w.schedule().Next; next.UTC().Weekday() != time.Sunday {
-					w.Errorf("the next tick is %v, want a Sunday", next)
+				// The clock starts on Saturday, January 1.
+				if next := w.schedule().Next; next.UTC().Weekday() != time.Saturday {
+					w.Errorf("the next tick is %v, want the Saturday of release 0.5.0", next)
 				}
 				w.scheduleWarns(true)
 				w.expect(0, putsExpression(firstSunday))
@@ -56,21 +62,81 @@ func TestSchedule_warnsOfChangedDaysUntilTheyAreAccepted(t *testing.T) {
 				w.scheduleWarns(false)
 				w.newTerm()
 				w.scheduleWarns(false)
+				w.expect(0, onSchedule(queue.ResumeSchedule))
+				if next := w.schedule().Next; next.UTC().Weekday() != time.Sunday {
+					w.Errorf("the next tick is %v, want a Sunday", next)
+				}
 			})
 		})
 	}
 }
 
+// reportsSchedule checks what tandem check says. An empty text stands for nothing.
+func (w *world) reportsSchedule(want string) {
+	w.Helper()
+	got := w.status().Problems()
+	if len(got) != min(1, len(want)) || !strings.Contains(strings.Join(got, ""), want) {
+		w.Fatalf("the problems are %q, want %q", got, want)
+	}
+}
+
 func TestSchedule_storedTypoGoesOnTickingWithAWarning(t *testing.T) {
+	for _, typo := range []string{"0 *-5 * * *", "0 0, * * * *", "0 0 * * ? *"} {
+		t.Run(typo, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.inheritsSchedule(typo)
+				w.pass(time.Hour)
+				w.hasTicks(1)
+				w.expect(0, onSchedule(queue.ResumeSchedule))
+				w.expect(0, putsExpression(typo)) // As a program does at each start.
+				w.expect(queue.Invalid, putsExpression("0 9, 17 * * *"))
+				w.scheduleWarns(true)
+				w.reportsSchedule("the schedule s of alice needs review: it ticks as before")
+				w.expect(0, putsExpression("0 */5 * * *"))
+				w.scheduleWarns(false)
+				w.reportsSchedule("")
+				w.expect(queue.Invalid, putsExpression(typo))
+			})
+		})
+	}
+}
+
+func TestSchedule_declaredTypoIsRefusedAndReported(t *testing.T) {
+	const typo, meant = "0 9, 17 * * *", "0 9,17 * * *"
 	inWorld(t, func(w *world) {
-		w.inheritsSchedule("0 *-5 * * *")
-		w.pass(time.Hour)
-		w.hasTicks(1)
-		w.expect(0, onSchedule(queue.ResumeSchedule))
-		w.expect(queue.Invalid, putsExpression("0 *-5 * * *"))
-		w.scheduleWarns(true)
-		w.expect(0, putsExpression("0 */5 * * *"))
-		w.scheduleWarns(false)
+		a, b := w.join("a", "job"), w.join("b", "job")
+		declare := func(text, want string) {
+			w.Helper()
+			w.declaresCron(a, text)
+			w.declaresCron(b, text)
+			w.hasCron(want)
+		}
+		declare(typo, "")
+		w.reportsSchedule("it does not tick")
+		declare(meant, meant)
+		w.reportsSchedule("")
+		declare(typo, meant)
+		w.reportsSchedule("it keeps its earlier expression")
+		w.leave(a)
+		w.leave(b)
+		w.newTerm()
+		w.reportsSchedule("")
+	})
+}
+
+func TestSchedule_declaredTypoGoesOnIfItIsStored(t *testing.T) {
+	const typo = "0 *-5 * * *"
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.declaresCron(a, "@hourly")
+		w.hasCron("@hourly")
+		w.storesExpression(typo)
+		w.declaresCron(a, typo)
+		w.hasCron(typo)
+		w.reportsSchedule("it ticks as before")
+		if w.schedule().Next.IsZero() {
+			w.Error("the schedule has no next tick")
+		}
 	})
 }
 

@@ -42,6 +42,7 @@ func (s *queueState) status(isSample bool) *queue.Status {
 	}
 	if !isSample {
 		status.Schedules = s.schedules.failures()
+		status.Suspect = s.schedules.suspects()
 	}
 	// Unknown runs are those whose nodes do not answer.
 	s.losses.addUnknown(status)
