@@ -35,8 +35,8 @@ func (e Endpoint) WithLimit(runs int) Endpoint {
 
 // WithPrefetch returns the same endpoint, for which a node may take up to 32 short runs of each owner from the queue
 // before its limit lets them begin. They then need not wait for the store one by one. If the machine never returns,
-// they are lost like the runs that had begun. So by default, only runs that are retried after a loss are prefetched;
-// false turns that off, too. It has no effect without [Endpoint.WithLimit] or a [Mailbox].
+// they are lost like the runs that had begun. So prefetch is off by default.
+// It has no effect without [Endpoint.WithLimit] or a [Mailbox].
 func (e Endpoint) WithPrefetch(on bool) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		p.Prefetch = &on

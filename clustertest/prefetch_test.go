@@ -47,7 +47,7 @@ func TestWithPrefetch_decidesWhetherRunsWaitAtTheNode(t *testing.T) {
 			want    int
 		}{
 			{f: "unset"},
-			{f: "unset", options: retried, want: 2},
+			{f: "unset", options: retried},
 			{f: "on", want: 2},
 			{f: "off", options: retried},
 		} {

@@ -64,7 +64,7 @@ const historyPools = `pools:
   bulk: {command: [bash, job.sh], dir: ., protocol: lines, workers: 2}
   long: {command: [bash, job.sh], dir: ., protocol: lines, workers: 1, env: {QUIET: y}}
   task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 4, calls: [task]}
-  short-task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 1, env: {QUIET: y}}
+  short-task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 1, prefetch: true, env: {QUIET: y}}
   long-task: {command: [bash, task.sh], dir: ., protocol: lines, workers: 1, env: {QUIET: y}}
 `
 

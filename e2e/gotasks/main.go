@@ -55,7 +55,7 @@ func (m *machine) setUp(ctx context.Context, node *cluster.Node) (err error) {
 		return err
 	}
 	defaults := cluster.RunOptions{RetryOn: "error,drained,lost", RetryDelay: 100 * time.Millisecond}
-	if _, err = node.Spawn(ctx, actor, work.Serve(m.run).WithLimit(4).WithDefaults(defaults)); err == nil {
+	if _, err = node.Spawn(ctx, actor, work.Serve(m.run).WithLimit(4).WithPrefetch(true).WithDefaults(defaults)); err == nil {
 		fmt.Println("ready")
 	}
 	return err

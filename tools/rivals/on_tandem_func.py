@@ -6,7 +6,7 @@ The worker runs two jobs at once. These options may follow the name, as in tande
 disk: the registrar has a state directory instead of PostgreSQL.
 wide: 100 jobs at once.
 prefetch: the endpoint asks for prefetch.
-retry: runs have a lease and are retried when they are lost, as River's are. That allows prefetch, too.
+retry: runs have a lease and are retried when they are lost, as River's are.
 """
 
 import os

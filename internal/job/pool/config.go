@@ -98,7 +98,7 @@ type Config struct {
 	// that of the machine, or else 15m for a run that is in a group or is retried when lost.
 	LostAfter jobs.LostAfter `yaml:"lost_after"`
 	// Prefetch lets the node take short queued runs before workers are free. If the machine never returns, they are
-	// lost like those that had begun. A function can override it. Default: only runs that are retried after a loss.
+	// lost like those that had begun. A function can override it. Default: false.
 	Prefetch *bool `yaml:"prefetch"`
 
 	// PerKey runs one worker for each key in the cluster. [Config.Workers] is then how many keys a node runs: by

@@ -60,7 +60,7 @@ type Policy struct {
 	DeployWait time.Duration `cbor:"-"`                    // Only nodes need it.
 
 	RequeueOnDrain bool  `cbor:"50,keyasint,omitempty"`
-	Prefetch       *bool `cbor:"70,keyasint,omitempty"` // If nil, only runs that are retried after a loss are prefetched.
+	Prefetch       *bool `cbor:"70,keyasint,omitempty"` // Nil is like false, except at a dispatcher of release 0.6.
 }
 
 // Under returns the effective retry policy of a run. The client's options in plan, which may be nil, override p, the

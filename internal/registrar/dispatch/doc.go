@@ -108,8 +108,8 @@
 //	    gives it its position and its age, in the queue and in lists.
 //	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs
 //	    of those actors, and lists and changes only their schedules.
-//	Q34 A node may prefetch the next runs of a subqueue, if they are retried after a loss
-//	    or their function allows it. Free workers are served first.
+//	Q34 A node may prefetch the next runs of a subqueue, if their function or pool asks
+//	    for it. Free workers are served first.
 //	Q35 Prefetched runs are recalled for a higher priority, for a pause or a limit of
 //	    their batch, for the cancel of their owner, and when the queue has none of their
 //	    kind left for other actors.

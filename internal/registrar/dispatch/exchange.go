@@ -163,7 +163,7 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		// An actor takes the run, which proves that the endpoint exists.
 		s.pools.noteEndpoint(subqueueOf(&e.Record.Run).Actor, waiting.Endpoint, true)
 		x := picked.exchange
-		mayPrefetch := allowsPrefetch(&x.Wants[picked.want], waiting.Endpoint, prefetchTermsOf(e))
+		mayPrefetch := asksForPrefetch(&x.Wants[picked.want], waiting.Endpoint) && canWaitAtNode(e)
 		// Change a copy with the next version, which supersedes the stored entry.
 		e = revise(e, 1)
 		run := &e.Record.Run

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -49,7 +48,7 @@ func (pt *prefetchTable) take(p prefetchWant, taken map[identity.UUID]pick) {
 	}
 	spare := sparePerActor * pt.otherActors(subqueue.Actor)
 	accepts := func(k *order.Kind) bool {
-		return allowsPrefetch(w, k.Endpoint, k.Prefetch) && pt.order.MayPrefetch(k, spare+1)
+		return k.CanWaitAtNode && asksForPrefetch(w, k.Endpoint) && pt.order.MayPrefetch(k, spare+1)
 	}
 	left := &p.call.answer.Left[p.want]
 	for range min(w.Prefetch, queue.MaxPrefetch, *p.room, roundAssigned-len(taken)) {
@@ -110,50 +109,19 @@ func (pt *prefetchTable) noteCancel(c *queue.Cancel) {
 	}
 }
 
-// prefetchTermsOf returns the terms of the waiting run e.
-func prefetchTermsOf(e *store.Entry) (t order.PrefetchTerms) {
+// canWaitAtNode reports whether the options of the waiting run e allow a prefetch.
+func canWaitAtNode(e *store.Entry) bool {
 	r, w := &e.Record.Run, e.Waiting
 	// A parent may need to lend its worker to the run, which works only while that is in the queue.
 	holdsUpOthers := r.Group != "" || r.Ancestors != ""
 	// Only the queue enforces an expiry. A later attempt may have no retry left, and a large request is costly to return.
 	needsQueue := !r.Expires.IsZero() || r.Attempt > 1 || len(w.Parts) > 0
-	if holdsUpOthers || needsQueue || w.Limits == nil {
-		return t
-	}
-	t.IsPossible = true
-	if w.Limits.LostAfter != 0 {
-		t.Lease = sign(w.Limits.LostAfter > 0)
-	}
-	if w.Plan != nil && w.Plan.Retries != nil {
-		t.Retries = sign(*w.Plan.Retries > 0)
-	}
-	if w.Plan != nil && w.Plan.RetryOn != 0 {
-		t.OnLost = sign(w.Plan.RetryOn&queue.OnLost != 0)
-	}
-	return t
+	return !holdsUpOthers && !needsQueue && w.Limits != nil
 }
 
-func sign(isYes bool) int8 {
-	if isYes {
-		return 1
-	}
-	return -1
-}
-
-// allowsPrefetch reports whether the actor of w may prefetch a run of endpoint with the terms t. If its node never
-// returns, nobody can tell whether that run has begun. So unless the function decides, the run must be retried after a
-// loss, which also takes a lease.
-func allowsPrefetch(w *queue.Want, endpoint string, t order.PrefetchTerms) bool {
-	policy, e := w.Defaults[endpoint], w.Enforces
-	switch {
-	case !t.IsPossible:
-		return false
-	case policy.Prefetch != nil:
-		return *policy.Prefetch
-	case e == nil || !e.Leases:
-		return false
-	}
-	holds := func(ofClient int8, byDefault bool) bool { return cmp.Or(ofClient, sign(byDefault)) > 0 }
-	lease := cmp.Or(e.ByEndpoint[endpoint], e.LostAfter, e.InGroup)
-	return holds(t.Retries, policy.Retries > 0) && holds(t.OnLost, policy.RetryOn&queue.OnLost != 0) && holds(t.Lease, lease > 0)
+// asksForPrefetch reports whether the actor of w has turned prefetch on for endpoint. It is off by default: if the node
+// never returns, nobody can tell whether a prefetched run has begun, so the run is lost or uses up a retry.
+func asksForPrefetch(w *queue.Want, endpoint string) bool {
+	on := w.Defaults[endpoint].Prefetch
+	return on != nil && *on
 }

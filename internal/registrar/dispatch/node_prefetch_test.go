@@ -26,7 +26,7 @@ func prefetches(a identity.ActorID, p queue.Policy) *queue.Exchange {
 	return x
 }
 
-func TestPrefetch_Q34NeedsARetryAfterLossOrARequest(t *testing.T) {
+func TestPrefetch_Q34NeedsARequest(t *testing.T) {
 	t.Parallel()
 	on, retried := queue.Policy{Prefetch: new(true)}, queue.Policy{Retries: 1, RetryOn: queue.OnLost}
 	plain, batch := func(*queue.Add) {}, identity.New()
@@ -37,11 +37,9 @@ func TestPrefetch_Q34NeedsARetryAfterLossOrARequest(t *testing.T) {
 	}{
 		"by default":              {queue.Policy{}, plain, 1},
 		"on request":              {on, plain, 4},
-		"retries of the function": {retried, plain, 4},
-		"retries of the run":      {queue.Policy{}, retries(1, queue.OnLost), 4},
-		"retries after errors":    {retried, retries(1, queue.OnError), 1},
-		"no retries":              {retried, retries(0, 0), 1},
-		"no lease":                {retried, func(a *queue.Add) { a.Waiting.Limits.LostAfter = -1 }, 1},
+		"retries of the function": {retried, plain, 1},
+		"retries of the run":      {queue.Policy{}, retries(1, queue.OnLost), 1},
+		"retries on request":      {on, retries(1, queue.OnLost), 4},
 		"turned off":              {queue.Policy{Prefetch: new(false)}, retries(1, queue.OnLost), 1},
 		"groups":                  {on, func(a *queue.Add) { a.Record.Run.Group = a.Record.Run.ID.String() }, 1},
 		"an expiry":               {on, withPlan(queue.Plan{ExpiresIn: time.Hour}), 1},
@@ -58,6 +56,9 @@ func TestPrefetch_Q34NeedsARetryAfterLossOrARequest(t *testing.T) {
 				if c.want > 1 && !got.Assigned[0].MayPrefetch {
 					w.Error("the node is not told that it may prefetch")
 				}
+				if c.policy.Prefetch == nil && got.Assigned[0].MayPrefetch {
+					w.Error("the node is told that it may prefetch")
+				}
 			})
 		})
 	}
@@ -66,10 +67,10 @@ func TestPrefetch_Q34NeedsARetryAfterLossOrARequest(t *testing.T) {
 func TestPrefetch_Q34SkipsNoRun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
-		w.addBacklog(2, retries(1, queue.OnLost))
-		w.addBacklog(1)
-		w.addBacklog(2, retries(1, queue.OnLost))
-		if got := len(w.ask(prefetches(a, queue.Policy{})).Assigned); got != 2 {
+		w.addBacklog(2)
+		w.addBacklog(1, withPlan(queue.Plan{ExpiresIn: time.Hour}))
+		w.addBacklog(2)
+		if got := len(w.ask(prefetches(a, queue.Policy{Prefetch: new(true)})).Assigned); got != 2 {
 			w.Errorf("the node gets %d runs, want 2", got)
 		}
 	})
@@ -78,8 +79,8 @@ func TestPrefetch_Q34SkipsNoRun(t *testing.T) {
 func TestPrefetch_Q34LeavesRunsForOtherActors(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a", "job"), w.join("b", "job")
-		w.addBacklog(sparePerActor+4, retries(1, queue.OnLost))
-		got := w.round(prefetches(a, queue.Policy{}), wants(b, 2))
+		w.addBacklog(sparePerActor + 4)
+		got := w.round(prefetches(a, queue.Policy{Prefetch: new(true)}), wants(b, 2))
 		if len(got[0].Assigned) != 2 || len(got[1].Assigned) != 2 {
 			w.Errorf("the nodes get %d and %d runs, want 2 each", len(got[0].Assigned), len(got[1].Assigned))
 		}

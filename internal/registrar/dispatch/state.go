@@ -315,7 +315,7 @@ func orderOf(e *store.Entry) *order.Run {
 		// options such as retries. Avoid names a node that must not get it.
 		o.Needs = order.Needs{Lease: w.Limits.NeedsLease(), Plan: w.Plan != nil, Avoid: w.Avoid}
 		o.Needs.Mismatched, o.Needs.Deploy = deployNeeds(w)
-		o.Prefetch = prefetchTermsOf(e)
+		o.CanWaitAtNode = canWaitAtNode(e)
 		// Later means not due, as during a delay or an unfinished dependency.
 		o.Later = isLater(e)
 		// Ids begin with a timestamp, so the time is given as an id. Runs with equal facts share one list (lane), and

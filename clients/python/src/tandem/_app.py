@@ -170,7 +170,7 @@ class App(_AppState):
         deploy_wait and requeue_on_drain are defaults for queued runs, too. They override those of the app.
 
         prefetch lets a machine take short queued runs before its workers are free. If it never returns, they are lost
-        like those that had begun. By default, only runs that are retried after a loss are prefetched.
+        like those that had begun. It is off by default.
 
         cron has the cluster queue a run without arguments at these times, like "0 3 * * *" or "@every 5m".
         timezone is like "Europe/Berlin"; the default is UTC.

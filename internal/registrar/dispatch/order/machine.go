@@ -51,7 +51,7 @@ type Kind struct {
 	Needs               Needs         // Take and Ready know its endpoint by a longer name; see [Split].
 	Due                 identity.UUID // Unless it is zero, the run is as old as this id.
 	Lasts               bool          // ExtractOlder leaves it alone, as it does one that is held.
-	Prefetch            PrefetchTerms
+	CanWaitAtNode       bool          // Its own options do not rule out a prefetch.
 }
 
 // Owner returns the owner of the runs: alice for alice/bob.

@@ -2,14 +2,6 @@ package order
 
 import "github.com/tandem-actors/tandem/identity"
 
-// PrefetchTerms are the options of runs that decide whether a node may get them before it has a worker.
-type PrefetchTerms struct {
-	IsPossible bool
-	// These say whether the client has asked for retries, for retries after a loss, and for a lease. Each is 1 for yes,
-	// -1 for no, and 0 if the function decides.
-	Retries, OnLost, Lease int8
-}
-
 // MayPrefetch reports whether runs of kind k may wait at a node. They may not while their batch is paused or limited, a
 // run of the subqueue with a higher priority could begin, or fewer than spare runs of that kind are left for other nodes.
 func (m *Machine) MayPrefetch(k *Kind, spare int) bool {
