@@ -11,10 +11,10 @@ import tandem
 from tandem import _serve
 
 
-def run(app, message=None, may_move=False):
+def run(app, message=None, **fields):
     """Runs the only function of app as a worker does."""
     (endpoint,) = app._endpoints.values()
-    job = SimpleNamespace(_is_plain=False, _may_move=may_move, send=lambda _: asyncio.sleep(0))
+    job = SimpleNamespace(_is_plain=False, send=lambda _: asyncio.sleep(0), **fields)
     result = endpoint.handler(job, message)
     return asyncio.run(result) if inspect.iscoroutine(result) else list(result or ())
 
@@ -91,7 +91,7 @@ def test_only_a_function_that_has_not_begun_is_a_mismatch(message, want):
         raise tandem.BadRequest("no")
 
     with pytest.raises(tandem.worker.BadRequest) as raised:
-        run(app, message, may_move=True)
+        run(app, message, _may_move=True)
     assert (seen, hasattr(raised.value, "_tandem_mismatch")) == (want, "job" not in want)
     seen.clear()
     with pytest.raises(tandem.worker.BadRequest):

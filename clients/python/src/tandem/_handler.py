@@ -42,7 +42,7 @@ class Invocation:
     def __init__(self, endpoint: Definition, job: Any, message: Any) -> None:
         self._endpoint, self._signature = endpoint, endpoint.signature
         self._message, self._is_plain = message, job._is_plain
-        self._may_move = job._may_move
+        self._may_move = getattr(job, "_may_move", False)  # A job in the form of release 0.5 never moves.
         # Until the arguments are read, this is for the exception of a hook.
         self._is_exact = EXACT in message if type(message) is dict else not self._is_plain and is_packed(message)
         if endpoint.named_by and type(message) is dict:
