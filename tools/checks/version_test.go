@@ -2,6 +2,7 @@ package checks
 
 import (
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/release"
@@ -20,7 +21,6 @@ func TestVersion_isTheSameEverywhere(t *testing.T) {
 		{"clients/python/pyproject.toml", `(?m)^version = "(.+)"`},
 		{"package.json", `"version": "(.+)"`},
 		{"package-lock.json", `"name": "tandem-actors",\s+"version": "(.+)"`},
-		{"CHANGELOG.md", `(?s)^.*?\n## (\d\S+)`},
 	} {
 		found := regexp.MustCompile(mention.pattern).FindAllStringSubmatch(text(t, mention.file), -1)
 		if found == nil {
@@ -31,6 +31,19 @@ func TestVersion_isTheSameEverywhere(t *testing.T) {
 				t.Errorf("%s has the version %s, want %s", mention.file, m[1], release.Version)
 			}
 		}
+	}
+}
+
+// The source has the next version from the start, so that its processes differ from those of the last release.
+func TestChangelog_beginsWithThisVersionOrUnreleased(t *testing.T) {
+	t.Parallel()
+	sections := regexp.MustCompile(`(?m)^## .+`).FindAllString(text(t, "CHANGELOG.md"), -1)
+	own := "## " + release.Version
+	if first := sections[0]; first != own && first != "## Unreleased" {
+		t.Errorf("CHANGELOG.md begins with %q, want %q or Unreleased", first, own)
+	}
+	if slices.Contains(sections[1:], own) {
+		t.Errorf("%s is released, and the source has changed since: set the next version", release.Version)
 	}
 }
 
