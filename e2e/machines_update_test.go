@@ -92,10 +92,7 @@ func TestLongUpdate_ofThreeServersRunsEachAcceptedRunOnce(t *testing.T) {
 	}
 	files.awaitBegun(30)
 	for i, s := range servers {
-		code := running[i].stop(syscall.SIGTERM)
-		// The earlier release exits with 1 if a request outlasts its stop. That must not cost a run either.
-		hasCutRequest := strings.Contains(strings.Join(running[i].printed(), "\n"), "close http server: it did not end")
-		if code != 0 && !hasCutRequest {
+		if code := running[i].stop(syscall.SIGTERM); code != 0 {
 			t.Errorf("the server %s exits with %d", s.name, code)
 		}
 		newTandem(s, "server").prints(1, `^Tandem server `)
@@ -154,7 +151,7 @@ func TestLongTooOld_serversAreUpgradedTogether(t *testing.T) {
 	laptop.awaitSuccess(newTandem, "wait "+batch)
 	files.wantOnce(jobs)
 	laptop.awaitSuccess(newTandem, "machines", "worker up own")
-	laptop.exits(0, `once had the key that nodes share`, "machines remove worker")
+	laptop.exits(0, `REMOVED`, "machines remove worker")
 }
 
 func TestLongUpdate_needsNoNewTokenOrLogin(t *testing.T) {

@@ -23,14 +23,14 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-var updateFrom = flag.String("update.from", "", "directory with the commands of the release 307a7d8f, for TestLongUpdate")
+var updateFrom = flag.String("update.from", "", "directory with the commands of the release 56c698a7, for TestLongUpdate")
 
 // earlierRelease returns the directory with the commands of the previous release.
 func earlierRelease(t *testing.T) string {
 	t.Helper()
 	testkit.Long(t)
 	if *updateFrom == "" {
-		t.Skip("needs the commands of the release 307a7d8f: name their directory with -update.from")
+		t.Skip("needs the commands of the release 56c698a7: name their directory with -update.from")
 	}
 	return *updateFrom
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-var refuseFrom = flag.String("refuse.from", "", "directory with the commands of the release f15b9df9, for TestLongTooOld")
+var refuseFrom = flag.String("refuse.from", "", "directory with the commands of the release 307a7d8f, for TestLongTooOld")
 
 // refusedRelease returns the directory with the commands of a release that is too old for this one.
 func refusedRelease(t *testing.T) string {
 	t.Helper()
 	testkit.Long(t)
 	if *refuseFrom == "" {
-		t.Skip("needs the commands of the release f15b9df9: name their directory with -refuse.from")
+		t.Skip("needs the commands of the release 307a7d8f: name their directory with -refuse.from")
 	}
 	return *refuseFrom
 }

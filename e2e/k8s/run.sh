@@ -52,7 +52,7 @@ if [ ! -e "$RIG/python-trixie.tar" ]; then
 fi
 
 # The chart and the commands of the last release, from which a test upgrades.
-release=307a7d8f
+release=56c698a7
 export EARLIER=$RIG/$release
 rm -rf "$EARLIER" && mkdir "$EARLIER"
 git archive $release | tar -x -C "$EARLIER"

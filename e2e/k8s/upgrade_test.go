@@ -24,10 +24,10 @@ func TestUpgrade_ofOneRegistrarWithAVolume(t *testing.T) {
 	const lone = "registrar: {replicas: 1, persistence: {enabled: true}}"
 	u.installEarlier(t, lone)
 
-	// With this label and an image of an unknown release, the registrar looks like one of 0.4.
-	u.kubectl(t, "label", "--overwrite", registrars, "helm.sh/chart=tandem-0.4.0")
+	// With this label and an image of an unknown release, the registrar looks like one of 0.5.
+	u.kubectl(t, "label", "--overwrite", registrars, "helm.sh/chart=tandem-0.5.0")
 	if _, err := try("helm", u.helmArgs(t, chart, manual(t, "yaml"), lone)...); !strings.Contains(fmt.Sprint(err), "through each release") {
-		t.Fatalf("an upgrade from release 0.4 must fail, and name the way: %v", err)
+		t.Fatalf("an upgrade from release 0.5 must fail, and name the way: %v", err)
 	}
 	u.runs(t, map[string]int{earlierImage(t): 3, modelImage + ":0": 2})
 	// The label goes, because Helm may refuse to change a field that kubectl has set.
