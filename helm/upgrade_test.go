@@ -49,7 +49,7 @@ func TestUpgrade_refusesAStepThatCouldEndSingletons(t *testing.T) {
 	}{{1, 3, ""}, {1, 4, "go to 3 first"}, {3, 7, ""}, {3, 9, "go to 7 first"}, {0, 3, ""}} {
 		// The server knows too few kinds for what follows the rendering, so only the chart's own refusal counts.
 		_, stderr, _ := helm(t, "template", "tandem", "tandem", "--dry-run=server", "--namespace=default",
-			"--kubeconfig="+installed(t, c.from, "0.5.0", "tandem:0.5.0"), fmt.Sprint("--set=registrar.replicas=", c.to))
+			"--kubeconfig="+installed(t, c.from, "0.6.0", "tandem:0.6.0"), fmt.Sprint("--set=registrar.replicas=", c.to))
 		if strings.Contains(stderr, "singletons could end") != (c.refusal != "") || !strings.Contains(stderr, c.refusal) {
 			t.Errorf("from %d to %d: got %q, want the refusal %q", c.from, c.to, stderr, c.refusal)
 		}
@@ -89,16 +89,18 @@ func TestUpgrade_refusesOnlyAReleaseThatIsTooOld(t *testing.T) {
 		{"0.4.0", ours + "0.1.0", "", 1, true},
 		{"0.1.0", ours + "0.1.0", "", 0, false},
 		{"0.1.0", ours + "custom", "custom", 1, false},
-		{"0.1.0", ours + "0.5.0", "custom", 1, false},
+		{"0.1.0", ours + "0.6.0", "custom", 1, false},
 		{"0.1.0", ours + "0.1.0", "0.4.0", 1, false},
 		{"0.4.0", ours + "0.4.0", "", 1, true},
 		{"0.4.0", ours + "custom", "", 1, true},
-		{"0.4.0", "localhost/tandem-earlier:0.5.0", "", 1, true},
-		{"0.5.0", ours + "0.4.0", "", 1, true},
-		{"0.5.0", ours + "0.5.0", "custom", 1, false},
-		{"0.5.0", ours + "custom", "", 1, false},
+		{"0.5.0", ours + "0.5.0", "", 1, true},
+		{"0.5.0", ours + "0.5.0", "0.5.0", 1, false},
+		{"0.5.0", "localhost/tandem-earlier:0.6.0", "", 1, true},
+		{"0.6.0", ours + "0.5.0", "", 1, true},
+		{"0.6.0", ours + "0.6.0", "custom", 1, false},
+		{"0.6.0", ours + "custom", "", 1, false},
 		{"0.10.0", ours + "0.10.0", "", 1, false},
-		{"0.5.0", "example.com/tandem:0.1.0", "", 1, false}, // Its owner has chosen that number.
+		{"0.6.0", "example.com/tandem:0.1.0", "", 1, false}, // Its owner has chosen that number.
 	} {
 		_, stderr, _ := helm(t, "template", "tandem", "tandem", "--dry-run=server", "--namespace=default",
 			"--kubeconfig="+installed(t, c.replicas, c.chart, c.image), "--set-string=image.tag="+c.nextTag)

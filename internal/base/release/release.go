@@ -22,7 +22,7 @@ func Describe(version string) string { return cmp.Or(version, "unknown") }
 
 // Previous is the oldest release whose registrars, nodes and commands work with those of this source. Programs of users
 // may be of any release, unless they embed a server.
-const Previous = "0.5.0"
+const Previous = "0.6.0"
 
 // IsTooOld reports whether a process that reports this version is of a release before [Previous]. An empty version is
 // too old, because releases before 0.4.0 report none. A prerelease counts as the release that it leads to. A version of

@@ -4,7 +4,7 @@ import "testing"
 
 func TestIsTooOld_comparesNumbers(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"", "0.1.0", "0.4.0", "0.4.12", "0.4.1-rc.1", "0.4.0+build"} {
+	for _, version := range []string{"", "0.1.0", "0.4.0", "0.4.12", "0.4.1-rc.1", "0.4.0+build", "0.5.0"} {
 		if !IsTooOld(version) {
 			t.Errorf("%q is accepted", version)
 		}

@@ -12,9 +12,11 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 const (
@@ -23,20 +25,22 @@ const (
 	// settleTime is enough for NATS servers that have just met to exchange their subscriptions.
 	settleTime = 200 * time.Millisecond
 	// previousLevel is the level of the queue's protocol in [release.Previous].
-	previousLevel = 3
+	previousLevel = 4
 	// maxCallers limits the nodes that a [Callers] remembers. Then it forgets all.
 	maxCallers = 4096
 )
 
 // HasOldRegistrars reports whether all registrars are too old. Registrars do not tell nodes their version, so it is
-// deduced from the requests that they serve. In a current cluster, that takes one round trip.
-func HasOldRegistrars(ctx context.Context, bus release.Bus, realm string) bool {
-	r := registrars{bus, cmp.Or(realm, identity.DefaultRealm)}
-	// Registrars serve questions about tokens since 0.5.0. The lack of a listener proves nothing yet, because a
-	// registrar may still be starting, or be part of a user's program.
-	if _, err := r.ask(ctx, "token", nil); !errors.Is(err, fault.ErrUnreachable) {
+// deduced from the requests that they serve. In a current cluster, that takes one round trip. self is the node that asks.
+func HasOldRegistrars(ctx context.Context, bus journal.Bus, realm string, self identity.UUID) bool {
+	// Registrars serve questions about owners since 0.6.0, and the answer does not matter. The lack of a listener proves
+	// nothing yet, because a registrar may still be starting, or be part of a user's program.
+	limited, stop := context.WithTimeout(ctx, askTimeout)
+	defer stop()
+	if _, err := owners.Ask(limited, bus, realm, self, ""); !errors.Is(err, fault.ErrUnreachable) {
 		return false
 	}
+	r := registrars{bus, cmp.Or(realm, identity.DefaultRealm)}
 	// The second look rules out a registrar that is starting or stopping.
 	return r.lookOld(ctx) && sleep.For(ctx, settleTime) == nil && r.lookOld(ctx)
 }
@@ -53,8 +57,8 @@ func (r registrars) ask(ctx context.Context, topic string, data []byte) ([]byte,
 	return r.bus.Request(ctx, namespace.Of(r.realm)+"api."+topic, data)
 }
 
-// lookOld pings the queue, and reports whether the result is that of an old release. Release 0.4 answers with a low
-// level of the protocol. Earlier ones do not listen at all, but unlike a registrar in a user's program, they list
+// lookOld pings the queue, and reports whether the result is that of an old release. Releases 0.4 and 0.5 answer with
+// a low level of the protocol. Earlier ones do not listen at all, but unlike a registrar in a user's program, they list
 // actors.
 func (r registrars) lookOld(ctx context.Context) bool {
 	data, err := r.ask(ctx, "queue", queue.EncodeRequest(queue.Ping{}, time.Time{}))

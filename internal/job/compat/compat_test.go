@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -21,6 +22,16 @@ type busFunc func(ctx context.Context, subject string, data []byte) ([]byte, err
 
 func (f busFunc) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
 	return f(ctx, subject, data)
+}
+
+// A requestBus is a bus that only sends requests.
+type requestBus struct {
+	journal.Bus
+	request busFunc
+}
+
+func (b requestBus) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	return b.request(ctx, subject, data)
 }
 
 func TestHasOldRegistrars_needsProof(t *testing.T) {
@@ -32,20 +43,23 @@ func TestHasOldRegistrars_needsProof(t *testing.T) {
 		"no dispatcher":       {"queue": {silence, silence}, "list": {nil, nil}},
 		"in a user's program": {"queue": {nobody, nobody}, "list": {nobody, nobody}},
 		"starting":            {"queue": {nobody, silence}, "list": {nil, nil}},
-		"with tokens":         {"token": {nil}},
+		"with owners":         {"owner": {nil}},
 		"stopping":            {"queue": {nobody, nobody}, "list": {nil, nobody}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			bus := busFunc(func(_ context.Context, subject string, _ []byte) ([]byte, error) {
 				_, api, _ := strings.Cut(subject, ".api.")
-				if api == "token" && answers[api] == nil {
+				if strings.Contains(subject, ".reg.in.owner.") {
+					api = "owner"
+				}
+				if api == "owner" && answers[api] == nil {
 					return nil, nobody
 				}
 				err := answers[api][0]
 				answers[api] = answers[api][1:]
 				return nil, err
 			})
-			if got := compat.HasOldRegistrars(t.Context(), bus, ""); got != (name == "old") {
+			if got := compat.HasOldRegistrars(t.Context(), requestBus{request: bus}, "", identity.New()); got != (name == "old") {
 				t.Errorf("%s: got %t", name, got)
 			}
 		})
@@ -54,7 +68,7 @@ func TestHasOldRegistrars_needsProof(t *testing.T) {
 
 func TestHasOldRegistrars_goesByTheLevelOfTheQueue(t *testing.T) {
 	t.Parallel()
-	for level, want := range map[int]bool{0: true, queue.Level: false, queue.Level + 1: false} {
+	for level, want := range map[int]bool{0: true, 3: true, queue.Level: false, queue.Level + 1: false} {
 		synctest.Test(t, func(t *testing.T) {
 			bus := busFunc(func(_ context.Context, subject string, _ []byte) ([]byte, error) {
 				if subject != queue.Subject("") {
@@ -62,7 +76,7 @@ func TestHasOldRegistrars_goesByTheLevelOfTheQueue(t *testing.T) {
 				}
 				return queue.Marshal(queue.Answer{Level: level}), nil
 			})
-			if got := compat.HasOldRegistrars(t.Context(), bus, ""); got != want {
+			if got := compat.HasOldRegistrars(t.Context(), requestBus{request: bus}, "", identity.New()); got != want {
 				t.Errorf("level %d: got %t", level, got)
 			}
 		})
@@ -90,7 +104,7 @@ func TestCallers_refusesOnlyANodeThatAnswersWithAnOldVersion(t *testing.T) {
 		const emptyText = 0x60 // In CBOR.
 		encode := func(version string) []byte { return append([]byte{emptyText + byte(len(version))}, version...) }
 		// Services exist since 0.6.0, and may stay at that release.
-		for version, isRefused := range map[string]bool{"": true, "0.4.0": true, "0.6.0": false} {
+		for version, isRefused := range map[string]bool{"": true, "0.4.0": true, "0.5.0": true, "0.6.0": false} {
 			old := compat.Callers{Bus: busFunc(func(ctx context.Context, subject string, data []byte) ([]byte, error) {
 				answer, err := bus.Request(ctx, subject, data)
 				return bytes.ReplaceAll(answer, encode(release.Version), encode(version)), err

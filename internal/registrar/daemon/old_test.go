@@ -61,7 +61,7 @@ func TestJudgeCluster_refusesOnlyAnOldCluster(t *testing.T) {
 
 func TestRefusal_comparesVersions(t *testing.T) {
 	t.Parallel()
-	for version, want := range map[string]bool{"0.4.0": true, release.Previous: false, "0.10.0": false, "1.0.0-rc.1": false} {
+	for version, want := range map[string]bool{"0.4.0": true, "0.5.0": true, release.Previous: false, "0.10.0": false, "1.0.0-rc.1": false} {
 		s := statusAmong("new")
 		s.Members[1].Version = version
 		if isDecided, err := judgeCluster(s, true, 0); !isDecided || (err != nil) != want {
