@@ -74,6 +74,23 @@ def test_a_job_waits_for_room(answering, monkeypatch):
     assert send.queue().id == "x"
 
 
+def test_start_waits_for_room_until_the_limit_even_if_it_uses_the_queue(answering):
+    url = answering(FULL, answer(RUN), FULL)
+
+    def start(limit):
+        app = tandem.App("mail", queue_timeout=limit)
+        app.connect(url, retry=0)
+
+        @app.function(retries=1)
+        def send() -> None: ...
+
+        return send.start()
+
+    assert start(None).id == "x"
+    with pytest.raises((tandem.Unavailable, tandem.Timeout)):
+        start(0.1)
+
+
 def test_a_frozen_server_may_have_the_run(queue, answering):
     url, id, limit = answering(b""), str(uuid.uuid4()), 0.05
     while True:  # On a busy machine, the time may be up before the request is sent.

@@ -90,7 +90,7 @@ class Caller:
         """Starts a run, and returns its id."""
         # The run of a nested start gets the seat of its caller only while that waits.
         if queue or self._is_nested or self._is_queued:
-            return await self._queue(message)
+            return await self._queue(message, waits=not queue)
         deadline = time.monotonic() + LONGEST_WAIT
 
         async def start() -> str:
@@ -102,10 +102,10 @@ class Caller:
 
         return await self._in_room(math.inf, start)
 
-    async def _queue(self, message: Any) -> str:
-        """Queues a run within queue_timeout. Only jobs and batches wait for room: they may have more runs than fit."""
+    async def _queue(self, message: Any, waits: bool) -> str:
+        """Queues a run within queue_timeout. Jobs and batches always wait for room: they may have too many runs."""
         client, began = self.client, time.monotonic()
-        waits = Connection.is_worker or self.options.batch is not None
+        waits = waits or Connection.is_worker or self.options.batch is not None
         of_app = math.inf if Connection.is_worker else self.endpoint.app._queue_timeout
         if (deadline := began + min(of_app, client._queue_timeout)) < math.inf:
             client = copy.copy(client)
