@@ -86,6 +86,22 @@ async def records_after_the_visitor_has_left(how: str, file: Path, gateway: str,
     file.write_text(f"{await asyncio.to_thread(work)}\n")
 
 
+@api.post("/shared/{kind}")
+async def starts_a_thread_for_all_visitors(kind: str, file: Path, request: Request):
+    def serve_all():
+        file.with_suffix(".begun").write_text("begun\n")
+        visitor = written(file.with_suffix(".next"))
+        try:
+            file.write_text(shop.echo.remote(visitor) + "\n")
+        except tandem.Canceled as error:
+            file.write_text(error.reason + "\n")
+
+    tasks.append(asyncio.get_running_loop().run_in_executor(pool if kind == "own" else None, serve_all))
+    while (await request.receive())["type"] != "http.disconnect":
+        pass
+    file.with_suffix(".left").write_text("left\n")
+
+
 @api.post("/map")
 def maps(file: Path):
     return list(shop.wait.map([file]))
@@ -190,6 +206,15 @@ def test_work_ends_when_the_visitor_leaves(site, shop_cluster, route, tmp_path):
 def test_waits_and_executors_outlast_the_visitor(site, shop_cluster, how, tmp_path):
     visit_and_leave(site, f"record/{how}", tmp_path / "job", gateway=shop_cluster.url)
     assert written(tmp_path / "job") == "7"
+
+
+@pytest.mark.parametrize("kind", ["default", "own"])
+@pytest.mark.parametrize(("app", "want"), [("site", "bob"), ("site_with_setting", "the visitor has left")])
+def test_a_thread_that_a_request_has_started_serves_later_visitors(request, app, want, kind, tmp_path):
+    visit_and_leave(request.getfixturevalue(app), f"shared/{kind}", tmp_path / "job")
+    written(tmp_path / "job.left")
+    (tmp_path / "job.next").write_text("bob\n")
+    assert written(tmp_path / "job") == want
 
 
 @pytest.mark.parametrize("route", ["executor/default", "executor/own", "executor/tandem", "submit"])
