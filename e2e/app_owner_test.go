@@ -44,6 +44,15 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	list := job("./td schedule list")
 	ann.expect(7, `the token of a job does not allow`, list...)
 
+	if out := s.expect(0, ``, "check", "-o", "json"); strings.Contains(out, "owners_note") {
+		t.Errorf("a cluster that excepts logins has a note: %s", out)
+	}
+
+	// A cluster that release 0.6.0 has made goes on working, and its admin gets advice.
+	succeed(t, os.WriteFile(owners, []byte("*\n"), 0o600))
+	shop.expect(0, `leap`, list...)
+	s.expect(0, `note: .* the line except-logins`, "check", "--strict")
+
 	// Once more, as in a cluster that has come from release 0.5.0.
 	succeed(t, os.Remove(owners))
 	shop.expect(7, advice, list...)

@@ -622,7 +622,6 @@ spec:
                   optional: true
                   items:
                     - {key: owners, path: owners}
-                    - {key: owners, path: owners.of-chart}
   volumeClaimTemplates:
     - metadata:
         name: state

@@ -35,7 +35,7 @@
 //	    it, and cannot change the list of servers.
 //	E17 --forget and a lower --voters act once, and never on a server that answers.
 //	E18 Machines may work only for the owners in the file owners, and servers agree on
-//	    its latest edit. A new cluster allows all but logins, and an upgrade from 0.5 none.
+//	    its latest edit. A new cluster allows all but logins, and an upgrade changes nothing.
 //	E19 A name that a token has had counts as a login's for good, on all servers.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the

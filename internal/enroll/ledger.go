@@ -111,7 +111,7 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 
 		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), untold, tokens, now),
 		Removals: removals,
-		Owners:   l.Owners.mergedWith(other.Owners).withoutUnasked(),
+		Owners:   l.Owners.mergedWith(other.Owners),
 		Logins:   loginsOf(slices.Concat(l.Logins, other.Logins), all),
 	}
 }

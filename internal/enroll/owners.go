@@ -23,18 +23,16 @@ const (
 	// keep it and pass it on.
 	exceptLogins  = "except-logins"
 	defaultOwners = allOwners + "\n" + exceptLogins + "\n"
-	// unaskedOwners is what release 0.6.0 wrote in place of defaultOwners.
-	unaskedOwners = allOwners + "\n"
-	// chartMark is a file that a seed has if the chart has made its Secret.
-	chartMark = "owners.of-chart"
+	// withLogins says that an operator means allOwners to include logins. Release 0.6.0 wrote allOwners without being asked.
+	withLogins = "with-logins"
 	// maxOwnersSize keeps the ledger small enough to be shared.
 	maxOwnersSize = 64 << 10
 )
 
 // An OwnerList is the latest edit of the file of owners. The zero value allows no owner.
 type OwnerList struct {
-	Lines  string `json:"lines"`  // Each has a name, allOwners or exceptLogins.
-	Edited int64  `json:"edited"` // In Unix milliseconds. It is later than each edit that its server knew, and zero before the first.
+	Lines  string `json:"lines"`  // Each has a name, allOwners, exceptLogins or withLogins.
+	Edited int64  `json:"edited"` // In Unix milliseconds. It is later than each edit that its server knew.
 }
 
 // mergedWith returns the later of two edits. All servers break a tie in the same way.
@@ -45,38 +43,40 @@ func (l OwnerList) mergedWith(other OwnerList) OwnerList {
 	return l
 }
 
-// withoutUnasked returns l, or the default if l is what the first server of release 0.6.0 has written by itself. The
-// default wins the tie with that, also at servers of 0.6.0, and loses to every edit.
-func (l OwnerList) withoutUnasked() OwnerList {
-	if l == (OwnerList{Lines: unaskedOwners}) {
-		return OwnerList{Lines: defaultOwners}
-	}
-	return l
-}
-
 // AccessOfMachines returns whether a machine that names owner may list and manage its work.
 func (s *State) AccessOfMachines(owner string) owners.Access {
-	l, _ := s.storedLedger()      // First, because an update writes it last.
-	lines, _ := readOwners(s.dir) // After an error, no owner is allowed, and the upkeep reports that.
-	// After an upgrade, the file may be waiting for its first update.
-	if l != nil && l.Owners.Lines == lines {
-		lines = l.Owners.withoutUnasked().Lines
-	}
-	return accessOf(strings.Fields(lines), owner, s.isLogin(owner))
-}
-
-// accessOf returns what the lines of the file of owners allow for owner.
-func accessOf(lines []string, owner string, isLogin bool) owners.Access {
-	isExcepted := isLogin && slices.Contains(lines, exceptLogins)
+	lines := s.ownerLines()
 	switch {
 	case keys.CheckOwner(owner) != nil:
 		return owners.Closed
-	case slices.Contains(lines, owner) && owner != exceptLogins, slices.Contains(lines, allOwners) && !isExcepted:
+	case slices.Contains(lines, owner) && owner != exceptLogins:
 		return owners.Open
-	case isLogin:
+	case slices.Contains(lines, exceptLogins) && s.isLogin(owner):
 		return owners.ClosedLogin
+	case slices.Contains(lines, allOwners):
+		return owners.Open
 	}
 	return owners.Closed
+}
+
+// NoteOnOwners returns advice for an operator while machines may work for all logins, and nobody has asked for that.
+// Otherwise it returns "".
+func (s *State) NoteOnOwners() string {
+	lines := s.ownerLines()
+	isDecided := slices.Contains(lines, exceptLogins) || slices.Contains(lines, withLogins)
+	if isDecided || !slices.Contains(lines, allOwners) {
+		return ""
+	}
+	return "anyone with a join token can read the history of every login, because the file keys/owners has the line *; to prevent that, " +
+		"add a line with the name of each token that an app names as its owner, and then the line " + exceptLogins +
+		"; to keep it, add the line " + withLogins + " (edit the file in the state directory of one server; " +
+		"with --keys-from or Helm, edit the file owners in that directory or Secret)"
+}
+
+// ownerLines returns the lines of the file of owners. After an error there are none, and the upkeep reports that.
+func (s *State) ownerLines() []string {
+	lines, _ := readOwners(s.dir)
+	return strings.Fields(lines)
 }
 
 // checkOwnersAndLogins returns the errors that the update which has returned l has ignored.
@@ -127,10 +127,6 @@ func (s *State) followOwners(seed string) error {
 	lines, err := readOwners(seed)
 	if err != nil {
 		return err
-	}
-	// A Secret does not say who has written it. With a comment in the file, it was not the chart.
-	if text, _ := readFile(seed, ownersFile, asText); text == unaskedOwners && exists(filepath.Join(seed, chartMark)) {
-		lines = defaultOwners
 	}
 	if own, err := readOwners(s.dir); err == nil && own == lines {
 		return nil

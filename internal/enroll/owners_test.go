@@ -96,7 +96,7 @@ func TestOwners_E18_aLoginNeedsTheWordOfAnAdmin(t *testing.T) {
 	b := first.addServer("b").State
 	wantOpen(t, "shop", a, b)
 	for _, edit := range []struct{ text, want string }{
-		{defaultOwners + "ann\n", "ann shop"}, {"except-logins\n*\n", "shop"}, {"*\n", "ann shop"}, {"except-logins\n", ""},
+		{defaultOwners + "ann\n", "ann shop"}, {"except-logins\n*\n", "shop"}, {"*\nwith-logins\n", "ann shop"}, {"except-logins\n", ""},
 	} {
 		must(0, writeFile(b.dir, ownersFile, []byte(edit.text)))
 		must(0, b.Tell(t.Context()))
@@ -104,36 +104,48 @@ func TestOwners_E18_aLoginNeedsTheWordOfAnAdmin(t *testing.T) {
 	}
 }
 
-func TestOwners_E18_anUpgradeClosesLoginsUnlessAnAdminHasOpenedThem(t *testing.T) {
+func TestOwners_E18_anUpgradeKeepsTheirMeaning(t *testing.T) {
 	t.Parallel()
-	for edited, want := range map[int64]string{0: "shop", 1: "ann shop"} {
+	for lines, want := range map[string]string{"*\n": "ann shop", "shop\n": "shop", "": ""} {
 		f := newServer(t, "a", nil)
 		addLogin(f.State, "ann", time.Time{})
-		old := OwnerList{Lines: "*\n", Edited: edited}
+		old := OwnerList{Lines: lines}
 		as060(f.State, old)
 		s := must(Open(f.State.stateDir()))
-		wantOpen(t, want, s) // Before any update.
-		now := must(s.merge(&Ledger{Version: formatVersion, Owners: old})).Owners
+		if now := must(s.merge(&Ledger{Version: formatVersion, Owners: old})).Owners; now != old {
+			t.Errorf("the upgrade has turned %+v into %+v", old, now)
+		}
 		wantOpen(t, want, s, f.addServer("b").State)
-		// A server of 0.6.0 takes the list, keeps all of its lines, and finds * among them.
-		if old.mergedWith(now) != now || keys.CheckOwner(exceptLogins) != nil || !strings.HasPrefix(now.Lines, "*\n") {
-			t.Errorf("release 0.6.0 cannot go on with %+v", now)
+		// That would close the schedules of the default owner, if a token has ever had its name.
+		if s.AccessOfMachines("ann") == owners.ClosedLogin {
+			t.Errorf("with the lines %q, a login has fewer rights than another owner", lines)
 		}
 	}
 }
 
-func TestOwners_E18_theStarOfTheChartOpensNoLogin(t *testing.T) {
+func TestOwners_E18_theStarOfASeedOpensLogins(t *testing.T) {
 	t.Parallel()
 	seed := newSeed(t, "ann~the-token-of-the-seed")
 	must(0, writeFile(seed, ownersFile, []byte("*\n")))
 	s := must(OpenSeeded(t.TempDir(), seed))
 	wantOpen(t, "ann shop", s)
-	must(0, writeFile(seed, chartMark, nil))
+	must(0, writeFile(seed, ownersFile, []byte(defaultOwners)))
 	must(0, s.follow(seed))
 	wantOpen(t, "shop", s)
-	must(0, writeFile(seed, ownersFile, []byte("# logins too\n*\n")))
-	must(0, s.follow(seed))
-	wantOpen(t, "ann shop", s)
+}
+
+func TestOwners_haveANoteWhileNobodyHasDecidedOnLogins(t *testing.T) {
+	t.Parallel()
+	s := must(Create(t.TempDir(), nil))
+	for text, want := range map[string]bool{
+		"*\n": true, "*\nshop\n": true, "*\n# except-logins\n": true,
+		defaultOwners: false, "*\nwith-logins\n": false, "shop\n": false, "": false,
+	} {
+		must(0, writeFile(s.dir, ownersFile, []byte(text)))
+		if note := s.NoteOnOwners(); strings.Contains(note, "the line except-logins") != want {
+			t.Errorf("the file %q has the note %q", text, note)
+		}
+	}
 }
 
 func TestLogins_E19_outlastTheirTokens(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 )
 
 // This file gives a server the keys of a seed: a directory that somebody else has made for all servers, such as a Secret
-// of Kubernetes. It has node, registrar, tokens, ca.crt and ca.key, and may have owners and chartMark.
+// of Kubernetes. It has node, registrar, tokens, ca.crt and ca.key, and may have owners.
 
 // seededFile has the tokens that the seed had last, so that the server notices when one of them is removed.
 const seededFile = "tokens.seeded"

@@ -377,9 +377,6 @@ Nor does it get the authority's key or the admin's token of servers, with which 
           optional: true
           items:
             - {key: owners, path: owners}
-            {{- if not $root.Values.keys.existingSecret }}{{/* The chart of 0.6.0 has written * there without being asked. */}}
-            - {key: owners, path: owners.of-chart}
-            {{- end }}
       {{- end }}
       {{- with include "tandem.tls" $root }}
       - secret:

@@ -67,6 +67,9 @@ not vote, a queue that is nearly full, runs on hold, nodes on which runs fail,
 other unknown runs, queued runs without lasting storage, and schedules whose
 cron expressions need review.
 
+A note, which never fails the check, says if joined machines may read the history
+of every login although no admin has asked for that.
+
 Each cause is printed once, without its effects. -o json has all that each
 registrar has found.
 
@@ -99,6 +102,10 @@ check could not run).`,
 				break
 			}
 			a.warn("registrar %s was not checked, because it cannot be asked through the others: add its address to --registrar", name)
+		}
+		// As a warning, it would make --strict fail in every cluster that release 0.6.0 has made.
+		if i := slices.IndexFunc(c.Registrars, func(s registrarHealth) bool { return s.OwnersNote != "" }); i >= 0 {
+			a.remark("%s", c.Registrars[i].OwnersNote)
 		}
 		for _, s := range c.Registrars {
 			if s.Healthy && !s.CertificateExpires.IsZero() && time.Until(s.CertificateExpires) < httpapi.ExpiryNotice {
@@ -135,6 +142,7 @@ type registrarHealth struct {
 
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 	Warnings           []string  `json:"warnings,omitempty"` // Advice and past losses.
+	OwnersNote         string    `json:"owners_note,omitempty"`
 
 	id          identity.UUID // Zero if nothing answers at Addr.
 	isUnchecked bool          // Via cannot ask it, or need not.
@@ -149,6 +157,7 @@ func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued
 	s.Nodes = status.Nodes
 	s.Actors = status.Actors
 	s.CertificateExpires = status.CertificateExpires
+	s.OwnersNote = status.OwnersNote
 	if release.IsTooOld(status.Version) {
 		s.Reason = release.TooOld("registrar " + status.Name).Error()
 		return

@@ -82,6 +82,8 @@ type Status struct {
 	Clock   ClockStatus   `json:"clock,omitzero" doc:"Absent until the registrar has read the clock of another. Those of earlier releases do not take part."`
 
 	Warnings []string `json:"warnings,omitempty" doc:"The texts of voters_error, history.error and clock.error that are only advice or past losses. They fail no check."`
+
+	OwnersNote string `json:"owners_note,omitempty" doc:"What to do if joined machines may work for all logins, and no admin has asked for that."`
 }
 
 // A ClockStatus says how the clock of a registrar compares with those of the others.
@@ -312,6 +314,9 @@ func (s *Server) status(v view) Status {
 	var err error
 	if status.CertificateExpires, err = s.certificate(); err != nil {
 		status.CertificateError = err.Error()
+	}
+	if s.cfg.Server != nil {
+		status.OwnersNote = s.cfg.Server.State.NoteOnOwners()
 	}
 	// The checks also fill in the fields for the history, the voters and the clocks.
 	status.Warnings = warningsOf(s.gradedChecks(&status))
