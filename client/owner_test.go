@@ -45,7 +45,9 @@ func TestOwner_aMachineNeedsPermissionToWorkForALogin(t *testing.T) {
 			if _, err := double.FindRun(ctx, n.Named("jobs"), run.ID()[len(run.ID())-8:]); err == nil {
 				t.Error("a machine finds the run of a login by a part of its id")
 			}
+			equal(t, must(must(double.Queue(ctx, n.Named("jobs"), 2, options{}))(t).Wait(ctx))(t), 4) // Its own work goes on.
 		}
+		must(double.Runs(ctx, w.Node().Named("jobs"), cluster.RunFilter{}))(t) // The node of a server, whose owner is go, is no machine.
 
 		wantIs(t, os.WriteFile(filepath.Join(w.dir, "keys", "owners"), []byte("*\nexcept-logins\n"+owner+"\n"), 0o600), nil)
 		want(nil)

@@ -30,7 +30,7 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	owners := filepath.Join(s.state, "keys", "owners")
 	const advice = `add the line shop to the file keys/owners`
 	shop.expect(7, advice, job("./td schedule list")...)
-	shop.await(advice, job("./td runs 2>&1")...)
+	shop.expect(7, advice, job("./td runs")...) // An empty list would be a wrong answer.
 	shop.expect(0, `a-child`, job("./td logs -f $(./td exec app --queue -- 'echo a-child')")...)
 	succeed(t, os.WriteFile(owners, []byte("*\nexcept-logins\nshop\n"), 0o600))
 

@@ -64,6 +64,10 @@ func Outage(mayHaveActed bool, format string, args ...any) Answer {
 	return a
 }
 
+// RefusedToMachine begins each answer with which a server refuses the question of a machine. Servers of release 0.6.0 refuse
+// a list of runs with nothing but this in its doubt, so it is part of their protocol.
+const RefusedToMachine = "the key of a machine does not allow this"
+
 // DenyOwner returns the answer for a node that may not list the runs or use the schedules of owner.
 func DenyOwner(owner string) Answer {
 	return Fail(Denied, "the servers let no joined machine list the runs or use the schedules of %q: if a token can have that name, %s; "+
@@ -74,7 +78,7 @@ func DenyOwner(owner string) Answer {
 func HintOwners(owner string) string {
 	return "an operator must add the line " + owner + " to the file keys/owners in the state directory of one server " +
 		"(with --keys-from or Helm, to the file owners in that directory or Secret), which needs no restart; " +
-		"if a login has that name, the line lets every joined machine read the history of that login"
+		"an owner that is also the name of a token needs that line, which lets every joined machine read the history of that token"
 }
 
 // Errorf returns an error that matches the error value of kind.

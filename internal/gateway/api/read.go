@@ -13,6 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -176,6 +178,9 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 		client.Actors = actorname.SetOf(f.Actor)
 	}
 	list, err := client.List(ctx, q)
+	if strings.HasPrefix(list.Doubt, runapi.RefusedToMachine) { // A refusal must not look like an owner without runs.
+		return Runs{}, web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "%s", list.Doubt)
+	}
 	answer := RunsOf(list, failures.Client{Node: n}.Retries(ctx, list.Runs))
 	if list.More && len(list.Runs) > 0 {
 		answer.Next = list.Runs[len(list.Runs)-1].ID

@@ -47,7 +47,7 @@ type nodeBackend struct {
 // Try implements [runapi.Backend]. The owner of a list, or of a request about schedules, is the one that its sender names in
 // Config.Owner, so the rule for pools that name their owner applies; see package owners.
 func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
-	if r.Op != runapi.List && !r.Op.IsAboutSchedules() {
+	if !isAboutOwner(r.Op) {
 		return b.Backend.Try(ctx, r)
 	}
 	if identity.CheckName(r.Owner) != nil { // It becomes part of a subject, whose length is limited.
@@ -71,6 +71,9 @@ func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	defer release()
 	return b.Backend.Try(ctx, r)
 }
+
+// isAboutOwner reports whether op finds work by its owner, and not by an id.
+func isAboutOwner(op runapi.Op) bool { return op == runapi.List || op.IsAboutSchedules() }
 
 // A Backend implements [runapi.Backend]. If a request has an Owner, it sees only that owner's runs and schedules, whatever
 // the token of Gateway allows.

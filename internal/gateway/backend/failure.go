@@ -94,7 +94,7 @@ func (t *try) failureOfRequest(p *web.Problem) *runapi.Failure {
 	case kind == runapi.TooLarge:
 		spec := t.spec()
 		f.Size, f.Limit = spec.Size(), limitIn(p.Detail)
-	case kind == runapi.Denied && t.Op.IsAboutSchedules() && strings.Contains(p.Detail, "key of a machine"):
+	case kind == runapi.Denied && strings.Contains(p.Detail, runapi.RefusedToMachine) && isAboutOwner(t.Op):
 		return runapi.DenyOwner(t.Owner).Failure
 	}
 	return f

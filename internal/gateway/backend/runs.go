@@ -168,8 +168,6 @@ func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
 	switch {
 	case err != nil:
 		return a, err
-	case strings.Contains(list.Doubt, "key of a machine"):
-		return runapi.DenyOwner(t.Owner), nil
 	case mayLackRuns(&list):
 		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil
 	}

@@ -28,7 +28,7 @@ type claim struct {
 
 // whyClosed is what a job hears whose pool names an owner that operators have not allowed.
 func whyClosed(owner string) string {
-	return "the key of a machine does not allow this for the owner " + owner + ": " + runapi.HintOwners(owner)
+	return runapi.RefusedToMachine + " for the owner " + owner + ": " + runapi.HintOwners(owner)
 }
 
 // decide reports whether node counts as working for owner, and whether it may then ask about that owner's work. After an

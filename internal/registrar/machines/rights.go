@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/failures"
@@ -22,7 +23,7 @@ import (
 // them, too.
 
 // whyRefused is what a program hears that uses the key of its machine for more.
-const whyRefused = "the key of a machine does not allow this, but only questions about work by its whole id; use a token from: tandem token login"
+const whyRefused = runapi.RefusedToMachine + ", but only questions about work by its whole id; use a token from: tandem token login"
 
 // A rule decides on the questions about one topic.
 type rule struct {
