@@ -17,6 +17,7 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 	const down = "registrar c at c.example:7946 answers neither by gossip nor by NATS: start it"
 	const noMajority = "the history has no majority: start the others"
 	const waits = "; the history, keys and the queue wait for it"
+	const dump = `database x: the update of its tables waits for "pg_dump" in process 7`
 	const advice = "; if they are gone for good, run: x"
 	copyOf := func(name string) string {
 		return "registrar " + name + " has a copy of the history, and does not answer"
@@ -89,6 +90,10 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 		"two troubles with a database": {
 			[]registrarHealth{row("a", nil, "port 1 is reset"+waits), row("b", nil, "port 22 is reset"+waits), row("c", nil, "wrong password"+waits)},
 			[]string{"port 1 is reset" + waits + "; also found by b", "see a", "wrong password" + waits},
+		},
+		"a blocked update of the tables": {
+			[]registrarHealth{row("a", nil, "the registrar has not yet updated the tables of its database; tandem check says why", dump, noQueue)},
+			[]string{dump},
 		},
 		"a lost database":                  {[]registrarHealth{row("a", nil, "registrar a cannot serve: it cannot use the database", "x"+waits)}, []string{"x" + waits}},
 		"a failed disk":                    {[]registrarHealth{row("a", behind), sick}, []string{"see c", failedDisk}},
