@@ -34,7 +34,7 @@
 //	  hello    version, endpoints: [{name, streams}]   first and once, when the worker is ready
 //	  message  id, value                               if the endpoint streams
 //	  result   id, value                               ends the job
-//	  error    id, type, message, trace [code]         ends the job
+//	  error    id, type, message, trace [code] [done]  ends the job
 //	  canceled id [trace] [safe]                       ends the job, after a cancel
 //	  pong                                             answers a ping, also during a job
 //	  retire   reason [id]                             asks the node to replace the worker
@@ -62,6 +62,15 @@
 // An error with the code "bad_request" is the caller's fault. It says nothing about the
 // health of the worker, and a gateway answers with status 422. An error with the code
 // "expected" says nothing about the worker either, but is a failure like any other.
+//
+// An error with done: true says that the work has succeeded, and that something has failed
+// after it, such as encoding the result. Its run is not retried. For nodes that do not know
+// done, it should have no_retry: true, too. An error with late: true says that deadline_ms had
+// passed, and counts as the timeout. A frame canceled may have the type and the message of
+// an error with which the job has answered its cancel.
+//
+// A worker that has caught SIGTERM or SIGINT should send errors in place of results, because
+// its jobs may have returned early, and should retire.
 //
 // A worker may send retire at any time after hello. It then gets no new jobs, except
 // those already on their way, and is replaced when its jobs have ended. With the id of a

@@ -143,6 +143,9 @@ type Frame struct {
 	NoRetry bool  `json:"no_retry,omitempty"` // see [NoRetry]
 	RetryMS int64 `json:"retry_ms,omitempty"` // see [Retry]
 
+	Done bool `json:"done,omitempty"` // in an error: the work has succeeded, and something has failed after it
+	Late bool `json:"late,omitempty"` // in an error: the deadline of the job had passed
+
 	Mismatch bool `json:"mismatch,omitempty"` // the job does not fit the code of the worker, and has not begun
 	MayMove  bool `json:"may_move,omitempty"` // in a call: a mismatch returns the run to the queue
 	Strict   bool `json:"strict,omitempty"`   // in a call: an unknown member of the argument is a mismatch

@@ -4,15 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"iter"
-	"reflect"
-	"runtime/debug"
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 
@@ -197,48 +193,6 @@ func (j *Job) receive(f *Frame, size int) {
 	j.changed.Broadcast()
 }
 
-// run runs the job and sends its last frame, even if e panics or calls runtime.Goexit.
-func (j *Job) run(e Endpoint, call *Frame) {
-	end := &Frame{Kind: KindError, ID: j.id, Type: "panic", Message: "the endpoint exited its goroutine"}
-	defer func() {
-		if r := recover(); r != nil {
-			end.Message, end.Trace = fmt.Sprint(r), string(debug.Stack())
-		}
-		if err := j.conn.Write(end); err != nil { // The node is gone, or the result is too long.
-			_ = j.conn.Write(j.failure(err))
-		}
-		j.cancel(nil)
-	}()
-	ctx := j.ctx
-	if call.DeadlineMS > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(call.DeadlineMS)*time.Millisecond)
-		defer cancel()
-	}
-	ret, err := e.run(ctx, j, call)
-	end = j.lastFrame(ctx, ret, err)
-}
-
-// lastFrame returns the frame that ends a job whose endpoint has run in ctx and returned
-// ret and err.
-func (j *Job) lastFrame(ctx context.Context, ret any, err error) *Frame {
-	if _, canceled := errors.AsType[*Canceled](context.Cause(ctx)); canceled {
-		return &Frame{Kind: KindCanceled, ID: j.id, Safe: true}
-	}
-	// The deadline can pass here before the node's cancel arrives. An endpoint that just returns then has not done its work.
-	if err == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = ctx.Err()
-	}
-	if err != nil {
-		return j.failure(err)
-	}
-	f, err := j.frame(KindResult, ret)
-	if err != nil {
-		return j.failure(err)
-	}
-	return f
-}
-
 // frame returns a message or result with the value v.
 func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
 	f = &Frame{Kind: kind, ID: j.id}
@@ -248,31 +202,4 @@ func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
 		f.Value, err = json.Marshal(v)
 	}
 	return f, err
-}
-
-// failure returns the frame that ends the job with err. Its type is what the method
-// ErrorType of err returns, as in OpenTelemetry. Without that method, it is the Go type of
-// err, without the wrappers of fmt.Errorf and of this package.
-func (j *Job) failure(err error) *Frame {
-	f := &Frame{Kind: KindError, ID: j.id, Message: err.Error()}
-	if bad, ok := errors.AsType[*badRequest](err); ok {
-		f.Code, f.Mismatch = CodeBadRequest, bad.mismatchOf == j
-	}
-	if hint, ok := errors.AsType[*retryHint](err); ok {
-		f.NoRetry, f.RetryMS = hint.isFinal, hint.delayMS
-	}
-	if s, ok := errors.AsType[*attempt.Snooze](err); ok {
-		f.Snooze, f.RetryMS = true, s.Delay.Milliseconds()
-	}
-	for ; err != nil; err = errors.Unwrap(err) {
-		if typed, ok := err.(interface{ ErrorType() string }); ok {
-			f.Type = typed.ErrorType()
-			break
-		}
-		f.Type = reflect.TypeOf(err).String()
-		if f.Type != "*fmt.wrapError" && f.Type != "*worker.badRequest" && f.Type != "*worker.retryHint" {
-			break
-		}
-	}
-	return f
 }

@@ -120,7 +120,9 @@ func hasRareJobMembers(f *Frame) bool {
 	hasFailure := f.Type+f.Message+f.Trace+f.Code != "" || f.NoRetry || f.RetryMS != 0
 	hasCancel := f.Canceller+f.Reason+f.Left != "" || f.GraceMS != 0 || f.Safe
 	hasOtherWork := len(f.Others)+len(f.Helpers) > 0 || f.After != nil || f.AfterURL+f.AfterToken+f.AfterProblem != ""
-	return hasFailure || hasCancel || hasOtherWork
+	hasFacts := f.Done || f.Late
+	hasEnd := hasFailure || hasCancel || hasFacts
+	return hasEnd || hasOtherWork
 }
 
 // An object is a JSON object that has a member already, and is not closed yet. Its methods omit zero values.

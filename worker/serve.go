@@ -42,6 +42,9 @@ func (c *Canceled) Is(target error) bool { return target == context.Canceled }
 // Serve runs jobs: one after the other, or as many at once as the setting "concurrency" of
 // the pool says. It returns when the node no longer needs this process; main should then
 // return, too. Serve may be called once.
+//
+// If the program catches SIGTERM or SIGINT, its endpoints may return early. So on Linux, no job succeeds after such a
+// signal, and the node replaces the worker.
 func Serve(endpoints ...Endpoint) error {
 	if os.Getenv(Env) == "" {
 		return ErrNoNode
@@ -52,6 +55,7 @@ func Serve(endpoints ...Endpoint) error {
 	closeOnExec(4)
 	concurrency, _ := strconv.Atoi(os.Getenv(EnvConcurrency))
 	s := &server{conn: NewConn(os.NewFile(3, "jobs"), os.NewFile(4, "results")), endpoints: endpoints, marks: stderr}
+	s.signals = &signalWatch{conn: s.conn, traps: setTraps()}
 	features := strings.Split(os.Getenv(EnvFeatures), ",")
 	s.isNodeOld = !slices.Contains(features, string(FeatureBackground))
 	needsNewNode := func(e Endpoint) bool {
@@ -82,6 +86,7 @@ type server struct {
 	conn      *Conn
 	endpoints []Endpoint
 	isNodeOld bool            // it lacks FeatureBackground
+	signals   *signalWatch    // nil unless the worker is a process of its own
 	marks     io.Writer       // gets the mark of each job
 	ctx       context.Context // the parent of the jobs' contexts; done when the node is gone
 	running   chan struct{}   // a semaphore with one value for each running job
@@ -106,6 +111,7 @@ func (s *server) serve(concurrency int) error {
 	s.running = make(chan struct{}, max(1, concurrency))
 	s.ended = make(chan error, 1)
 	s.wg.Go(s.read) // Ends with the connection.
+	s.wg.Go(func() { s.signals.poll(ctx) })
 	err := <-s.ended
 	cancel(ErrNodeGone)
 	if errors.Is(err, io.EOF) {
@@ -190,7 +196,7 @@ func (s *server) run(call *Frame) {
 	if call.Mark != "" {
 		_, _ = io.WriteString(s.marks, call.Mark+"\n")
 	}
-	j.run(e, call)
+	j.run(e, call, s.signals)
 }
 
 var errNoEndpoint = errors.New("the worker has no endpoint")

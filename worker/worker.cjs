@@ -23,6 +23,8 @@
  * behind. To know that, serve installs an async hook and wraps methods of Worker and Socket; see Tracker. The driver pg
  * takes no signal, so the worker cancels its queries; see Postgres.
  *
+ * If the program catches SIGTERM or SIGINT, its jobs may return early. So none of them succeeds, and the worker retires.
+ *
  * If the program has registered OpenTelemetry, the job's span and baggage are active in its endpoint; see inTrace.
  */
 
@@ -309,8 +311,9 @@ function checkLength(length, limit) {
 /**
  * Returns the members of a frame that reports e.
  * @param {any} e
+ * @param {boolean} [isDone] Whether the endpoint has succeeded, and e is from after that.
  */
-function failure(e) {
+function failure(e, isDone = false) {
   const [type, message, trace] = e instanceof Error
     ? [e.name === "Error" ? e.constructor.name : e.name, e.message, inspect(e).slice(0, maxText)]
     : [typeof e, typeof e === "string" ? e : inspect(e)];
@@ -318,7 +321,35 @@ function failure(e) {
   const mismatch = e instanceof Mismatch || undefined;
   const members = { type: String(type), message: String(message).slice(0, maxText), trace, snooze: e instanceof Snooze || undefined, code };
   const delay = (e instanceof Retry || e instanceof Snooze) && e.delay !== undefined ? Math.max(1, Math.ceil(e.delay)) : undefined;
-  return "," + JSON.stringify({ ...members, mismatch, no_retry: e instanceof NoRetry || undefined, retry_ms: delay }).slice(1, -1);
+  const noRetry = e instanceof NoRetry || isDone || undefined; // Nodes of release 0.6.0 do not know done.
+  return "," + JSON.stringify({ ...members, mismatch, done: isDone || undefined, no_retry: noRetry, retry_ms: delay }).slice(1, -1);
+}
+
+/** The first SIGTERM or SIGINT that the program has caught. Its jobs may then return early, so none of them succeeds. */
+let stopSignal = "";
+
+function signalError() {
+  return Object.assign(new Error(`the job may have been cut short: its process got ${stopSignal}`), { name: "Signal" });
+}
+
+/**
+ * Sets stopSignal, and calls onStop, when the program catches that signal. A listener keeps a signal from ending the
+ * process, so ours exists only beside one of the program. It leaves before the others run, because some count them.
+ * @param {NodeJS.Signals} name
+ * @param {() => void} onStop
+ */
+function watchSignal(name, onStop) {
+  const note = () => {
+    if (stopSignal) return;
+    stopSignal = name;
+    onStop();
+  };
+  const listen = () => stopSignal || process.listeners(name).includes(note) || process.prependOnceListener(name, note);
+  if (process.listenerCount(name) > 0) listen();
+  process.on("newListener", (event, listener) => event === name && listener !== note && listen());
+  process.on("removeListener", (event) => {
+    if (event === name && process.listeners(name).every((listener) => listener === note)) process.removeListener(name, note);
+  });
 }
 
 const takenBit = 0o1000; // In the mode of the pipe for calls; see "Launchers" in the protocol.
@@ -1234,7 +1265,7 @@ function serve(endpoints, { binary = false } = {}) {
   /** Calls the endpoint of a job, and sends the job's last frame. @param {Run} run @param {any} call */
   async function execute(run, { endpoint, arg, mark }) {
     if (mark) writeMark(mark); // If the worker dies, the caller reads only what follows.
-    let kind = "result", members, raw;
+    let kind = "result", members, raw, isDone = false;
     try {
       if (!Object.hasOwn(endpoints, endpoint)) throw new Error(`the worker has no endpoint ${endpoint}`);
       let value = /** @type {any} */ (await endpoints[endpoint](run.decode(arg), run.job));
@@ -1245,9 +1276,11 @@ function serve(endpoints, { binary = false } = {}) {
         throw new TypeError(`the endpoint ${endpoint} returned an iterator or a stream, but is no generator function; `
           + `mark it in the worker: serve({ ${endpoint}: stream(handler) })`);
       }
+      if (stopSignal && !run.canceled) throw signalError(); // The endpoint may have returned early.
+      isDone = true;
       [members, raw] = run.encode(value, "result");
     } catch (e) {
-      [kind, members] = ["error", failure(e)];
+      [kind, members] = ["error", failure(e, isDone)];
     }
     if (run.canceled) await nextTurn(); // Work that only waits for promises goes on to its next timer or request.
     let clean;
@@ -1273,6 +1306,9 @@ function serve(endpoints, { binary = false } = {}) {
     }
   }
 
+  const retire = () => connection.write(JSON.stringify({ frame: "retire", reason: `it has got ${stopSignal}` }));
+  watchSignal("SIGTERM", retire);
+  watchSignal("SIGINT", retire);
   connection.output.on("drain", () => runs.forEach((run) => run.window || run.notify()));
   connection.input.on("close", () => {
     if (runs.size === 0) return void exit();

@@ -336,6 +336,7 @@ class _Worker:
         self.streams: list[Any] = []  # Standard output and error.
         self.forked = False  # Whether this is a child process of the worker.
         self.signal_exit: SystemExit | None = None  # Set when a signal handler has asked the process to end.
+        self.stop_signal = ""  # The first SIGTERM or SIGINT that the program has caught.
         self.job_root: types.CodeType | None = None  # The function at which the stack of a plain handler ends.
 
     def write(self, frame: _Frame) -> None:
@@ -1301,7 +1302,7 @@ class Job:
     _exposed: int | None = None  # The thread of a plain handler, while a cancel may interrupt it.
     _handler_thread: int | None = None  # That thread, until the handler has ended.
     _handler_task: asyncio.Task[None] | None = None  # Runs an async handler, until that has ended.
-    _loop_signal: str | None = None  # A signal that the event loop of a plain handler has received.
+    _signal: str | None = None  # A signal during the job, after which its exit is no success.
     _has_met_others = False  # Whether a job of another owner has run at the same time.
     _stop: _Stop | None = None  # Set by a cancel.
     _cancel: tuple[int, str, str] | None = None  # Its time.time_ns, canceller and reason, if the node has sent it.
@@ -2255,9 +2256,10 @@ def _allow_tracing() -> None:
         _worker.tracers[threading.get_ident()] = _thread_tracer()
 
 
-# ---- exits.py: Tells an exit by a signal handler, which cuts a job short, from the job's own call of sys.exit.
+# ---- exits.py: Notices the signals that may cut a job short, so that such a job does not count as a success.
 
 _TERMINATING = "SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"  # Others, such as SIGALRM, may be meant for one job.
+_STOPPING = "SIGTERM", "SIGINT"  # The other two may only ask to reload settings, or to print stacks.
 _NOTICES = signal.SIGCHLD, signal.SIGWINCH, signal.SIGCONT  # These ask nobody to stop.
 
 
@@ -2269,21 +2271,36 @@ class _SignalHandler:
         self.is_of_loop = str(getattr(handler, "__module__", "")).startswith(("asyncio.", "uvloop."))
 
     def __call__(self, number: int, frame: Any) -> None:
-        # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
-        if self.is_of_loop and number not in _NOTICES:
-            for job in _jobs.copy().values():
-                if job._handler_thread == _worker.main:
-                    job._loop_signal = _signal_name(number)
+        name = _signal_name(number)
+        for job in _jobs.copy().values():
+            # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
+            is_deferred = self.is_of_loop and number not in _NOTICES and job._handler_thread == _worker.main
+            if is_deferred or name in _TERMINATING:
+                job._signal = name
+        if name in _STOPPING:
+            _note_stop(name)
         try:
             self.handler(number, frame)
         except BaseException as error:
-            name = _signal_name(number)
             if isinstance(error, SystemExit) or name in _TERMINATING:  # A job may handle the error of its own alarm.
                 vars(error)["_tandem_signal"] = name  # A process pool pickles it with the error.
             if isinstance(error, SystemExit) and name in _TERMINATING and not _worker.forked:
                 _worker.signal_exit = error  # The worker must end even if a job catches the exception.
                 _worker.post(None)
             raise
+
+
+def _note_stop(name: str) -> None:
+    """Retires the worker, whose program may have set a flag that also ends its later jobs early."""
+    if _worker.stop_signal or _worker.forked:
+        return
+    _worker.stop_signal = name
+    with contextlib.suppress(RuntimeError):  # The interpreter is ending.
+        _thread.start_new_thread(_retire, ())  # This thread may hold the lock for writing, or one of threading.
+
+
+def _retire() -> None:
+    _worker.write(_frame('"retire"' + _members(reason=f"it has got {_worker.stop_signal}")))
 
 
 def _signal_name(number: int) -> str:
@@ -2296,7 +2313,7 @@ def _watch_signal_handlers() -> None:
     set_handler, get_handler = native.signal, native.getsignal
 
     def needs_wrapper(number: int, handler: Any) -> bool:
-        return callable(handler) and number != signal.SIGURG and handler is not signal.default_int_handler
+        return callable(handler) and number != signal.SIGURG
 
     def unwrap(handler: Any) -> Any:
         return handler.handler if isinstance(handler, _SignalHandler) else handler
@@ -2325,7 +2342,7 @@ def _keeping_action(number: int) -> Iterator[None]:
 
 
 def _signal_behind(job: Job, error: BaseException | None) -> str | None:
-    """Names the signal whose handler raised error, or raised an exception that the job has turned into error."""
+    """Names the signal that has led to the exit error: by an exception of its handler, or perhaps by a flag."""
     seen = set()
     while error is not None and id(error) not in seen:
         if name := vars(error).get("_tandem_signal"):
@@ -2334,11 +2351,16 @@ def _signal_behind(job: Job, error: BaseException | None) -> str | None:
             return "SIGINT"
         seen.add(id(error))
         error = error.__context__
-    return job._loop_signal
+    return job._signal
 
 
 def _cut_short(signal_name: str | None) -> str:
-    return f"the job was cut short: its process got {signal_name}, and the program's signal handler exited"
+    return f"the job was cut short: its process got {signal_name}, and then the program exited"
+
+
+def _signal_failure() -> str:
+    """Returns the members of the last frame of a job that has returned after SIGTERM or SIGINT."""
+    return _members(type="Signal", message=f"the job may have been cut short: its process got {_worker.stop_signal}")
 
 
 # ---- running.py: Runs a job's handler, and sends the job's last frame.
@@ -2403,7 +2425,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
             _current.set(None)  # A decorator has hidden an async handler. Its task is no leftover of the job.
             _worker.post(functools.partial(contextvars.copy_context().run, _start_task, job, call, value))
             return
-        end = "result", *job._encode(value)
+        end = _result(job, value)
     except BaseException as error:
         end = _outcome(job, error)
     while (left := job._leftover()) and time.monotonic() < job._wait_until:
@@ -2462,7 +2484,7 @@ async def _run_async(job: Job, call: dict[str, Any], value: Any) -> None:
             value = _relay_async(job, value)
         if hasattr(value, "__await__"):
             value = await value
-        end = "result", *job._encode(value)
+        end = _result(job, value)
     except BaseException as error:
         end = _outcome(job, error)
     job._task = job._handler_task = None
@@ -2500,6 +2522,17 @@ async def _relay_async(job: Job, items: AsyncGenerator[Any, None]) -> None:
                 item = await items.__anext__()
 
 
+def _result(job: Job, value: Any) -> tuple[str, str, _Raw]:
+    """Returns the kind, members and raw bytes of the last frame of a job whose handler has returned value."""
+    if _worker.stop_signal:  # The handler may have returned early.
+        return "error", _signal_failure(), b""
+    try:
+        return ("result", *job._encode(value))
+    except Exception as error:
+        vars(error)["_tandem_done"] = True
+        raise
+
+
 def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
     """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error.
 
@@ -2516,7 +2549,7 @@ def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
         if name := _signal_behind(job, error):
             trace = traceback.format_exc()[-_PIECE:]
             return "error", _members(type="SystemExit", message=_cut_short(name), trace=trace), b""
-        return "result", ',"value":null', b""
+        return _result(job, None)
     if job._stop:
         job._stop.examine(error)
     return "error", _failure(job, error), b""
@@ -2527,6 +2560,10 @@ def _failure(job: Job, error: BaseException) -> str:
     code: dict[str, Any] = {"code": "bad_request"} if isinstance(error, BadRequest) else _retry_members(error)
     if inspect.getattr_static(error, "_tandem_mismatch", False):
         code["mismatch"] = True
+    if inspect.getattr_static(error, "_tandem_done", False):  # It is from after the work.
+        if _worker.stop_signal:
+            return _signal_failure()
+        code = {"done": True, "no_retry": True}  # Nodes of release 0.6.0 know only no_retry.
     with contextlib.suppress(Exception):  # The package tandem describes the errors of its functions itself.
         return _members(**{**getattr(error, "_tandem_members"), **code})
     trace, kind = traceback.format_exc()[-_PIECE:], type(error).__name__
@@ -2568,6 +2605,8 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
         if job._is_tracked and not job.canceled:
             _remember_unclean(job)
         stop = job._stop
+    if _worker.stop_signal:
+        _retire()  # The node must know before it sends the next job.
     if _worker.signal_exit and not job._cancel:
         name = _signal_behind(job, _worker.signal_exit)
         _worker.write(_frame('"retire"' + _members(reason=f"its handler of {name} has exited")))

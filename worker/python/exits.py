@@ -1,16 +1,19 @@
-"""Tells an exit by a signal handler, which cuts a job short, from the job's own call of sys.exit."""
+"""Notices the signals that may cut a job short, so that such a job does not count as a success."""
 
 from __future__ import annotations
 
+import _thread
 import contextlib
 import signal
 import sys
 from typing import Any, Callable, Iterator
 
+from .frames import _frame, _members
 from .job import Job, _jobs
 from .state import _worker
 
 _TERMINATING = "SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"  # Others, such as SIGALRM, may be meant for one job.
+_STOPPING = "SIGTERM", "SIGINT"  # The other two may only ask to reload settings, or to print stacks.
 _NOTICES = signal.SIGCHLD, signal.SIGWINCH, signal.SIGCONT  # These ask nobody to stop.
 
 
@@ -22,21 +25,36 @@ class _SignalHandler:
         self.is_of_loop = str(getattr(handler, "__module__", "")).startswith(("asyncio.", "uvloop."))
 
     def __call__(self, number: int, frame: Any) -> None:
-        # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
-        if self.is_of_loop and number not in _NOTICES:
-            for job in _jobs.copy().values():
-                if job._handler_thread == _worker.main:
-                    job._loop_signal = _signal_name(number)
+        name = _signal_name(number)
+        for job in _jobs.copy().values():
+            # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
+            is_deferred = self.is_of_loop and number not in _NOTICES and job._handler_thread == _worker.main
+            if is_deferred or name in _TERMINATING:
+                job._signal = name
+        if name in _STOPPING:
+            _note_stop(name)
         try:
             self.handler(number, frame)
         except BaseException as error:
-            name = _signal_name(number)
             if isinstance(error, SystemExit) or name in _TERMINATING:  # A job may handle the error of its own alarm.
                 vars(error)["_tandem_signal"] = name  # A process pool pickles it with the error.
             if isinstance(error, SystemExit) and name in _TERMINATING and not _worker.forked:
                 _worker.signal_exit = error  # The worker must end even if a job catches the exception.
                 _worker.post(None)
             raise
+
+
+def _note_stop(name: str) -> None:
+    """Retires the worker, whose program may have set a flag that also ends its later jobs early."""
+    if _worker.stop_signal or _worker.forked:
+        return
+    _worker.stop_signal = name
+    with contextlib.suppress(RuntimeError):  # The interpreter is ending.
+        _thread.start_new_thread(_retire, ())  # This thread may hold the lock for writing, or one of threading.
+
+
+def _retire() -> None:
+    _worker.write(_frame('"retire"' + _members(reason=f"it has got {_worker.stop_signal}")))
 
 
 def _signal_name(number: int) -> str:
@@ -49,7 +67,7 @@ def _watch_signal_handlers() -> None:
     set_handler, get_handler = native.signal, native.getsignal
 
     def needs_wrapper(number: int, handler: Any) -> bool:
-        return callable(handler) and number != signal.SIGURG and handler is not signal.default_int_handler
+        return callable(handler) and number != signal.SIGURG
 
     def unwrap(handler: Any) -> Any:
         return handler.handler if isinstance(handler, _SignalHandler) else handler
@@ -78,7 +96,7 @@ def _keeping_action(number: int) -> Iterator[None]:
 
 
 def _signal_behind(job: Job, error: BaseException | None) -> str | None:
-    """Names the signal whose handler raised error, or raised an exception that the job has turned into error."""
+    """Names the signal that has led to the exit error: by an exception of its handler, or perhaps by a flag."""
     seen = set()
     while error is not None and id(error) not in seen:
         if name := vars(error).get("_tandem_signal"):
@@ -87,8 +105,13 @@ def _signal_behind(job: Job, error: BaseException | None) -> str | None:
             return "SIGINT"
         seen.add(id(error))
         error = error.__context__
-    return job._loop_signal
+    return job._signal
 
 
 def _cut_short(signal_name: str | None) -> str:
-    return f"the job was cut short: its process got {signal_name}, and the program's signal handler exited"
+    return f"the job was cut short: its process got {signal_name}, and then the program exited"
+
+
+def _signal_failure() -> str:
+    """Returns the members of the last frame of a job that has returned after SIGTERM or SIGINT."""
+    return _members(type="Signal", message=f"the job may have been cut short: its process got {_worker.stop_signal}")

@@ -48,7 +48,7 @@ class Job:
     _exposed: int | None = None  # The thread of a plain handler, while a cancel may interrupt it.
     _handler_thread: int | None = None  # That thread, until the handler has ended.
     _handler_task: asyncio.Task[None] | None = None  # Runs an async handler, until that has ended.
-    _loop_signal: str | None = None  # A signal that the event loop of a plain handler has received.
+    _signal: str | None = None  # A signal during the job, after which its exit is no success.
     _has_met_others = False  # Whether a job of another owner has run at the same time.
     _stop: _Stop | None = None  # Set by a cancel.
     _cancel: tuple[int, str, str] | None = None  # Its time.time_ns, canceller and reason, if the node has sent it.

@@ -18,7 +18,7 @@ from typing import Any, AsyncGenerator, Generator, NoReturn
 from .cancels import _allow_tracing, _enable_signal, _other_processes, _remember_unclean
 from .child_output import _child_pipes, _drain_children, _tag_children
 from .errors import BadRequest, Canceled, _retry_members
-from .exits import _cut_short, _signal_behind
+from .exits import _cut_short, _retire, _signal_behind, _signal_failure
 from .frames import _PIECE, _frame, _members, _Raw
 from .job import Job, _current, _jobs, current
 from .output import _flush_output, _write_mark
@@ -89,7 +89,7 @@ def _run_plain(job: Job, call: dict[str, Any]) -> None:
             _current.set(None)  # A decorator has hidden an async handler. Its task is no leftover of the job.
             _worker.post(functools.partial(contextvars.copy_context().run, _start_task, job, call, value))
             return
-        end = "result", *job._encode(value)
+        end = _result(job, value)
     except BaseException as error:
         end = _outcome(job, error)
     while (left := job._leftover()) and time.monotonic() < job._wait_until:
@@ -148,7 +148,7 @@ async def _run_async(job: Job, call: dict[str, Any], value: Any) -> None:
             value = _relay_async(job, value)
         if hasattr(value, "__await__"):
             value = await value
-        end = "result", *job._encode(value)
+        end = _result(job, value)
     except BaseException as error:
         end = _outcome(job, error)
     job._task = job._handler_task = None
@@ -186,6 +186,17 @@ async def _relay_async(job: Job, items: AsyncGenerator[Any, None]) -> None:
                 item = await items.__anext__()
 
 
+def _result(job: Job, value: Any) -> tuple[str, str, _Raw]:
+    """Returns the kind, members and raw bytes of the last frame of a job whose handler has returned value."""
+    if _worker.stop_signal:  # The handler may have returned early.
+        return "error", _signal_failure(), b""
+    try:
+        return ("result", *job._encode(value))
+    except Exception as error:
+        vars(error)["_tandem_done"] = True
+        raise
+
+
 def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
     """Returns the kind, members and raw bytes of the last frame of a job whose handler has raised error.
 
@@ -202,7 +213,7 @@ def _outcome(job: Job, error: BaseException) -> tuple[str, str, _Raw]:
         if name := _signal_behind(job, error):
             trace = traceback.format_exc()[-_PIECE:]
             return "error", _members(type="SystemExit", message=_cut_short(name), trace=trace), b""
-        return "result", ',"value":null', b""
+        return _result(job, None)
     if job._stop:
         job._stop.examine(error)
     return "error", _failure(job, error), b""
@@ -213,6 +224,10 @@ def _failure(job: Job, error: BaseException) -> str:
     code: dict[str, Any] = {"code": "bad_request"} if isinstance(error, BadRequest) else _retry_members(error)
     if inspect.getattr_static(error, "_tandem_mismatch", False):
         code["mismatch"] = True
+    if inspect.getattr_static(error, "_tandem_done", False):  # It is from after the work.
+        if _worker.stop_signal:
+            return _signal_failure()
+        code = {"done": True, "no_retry": True}  # Nodes of release 0.6.0 know only no_retry.
     with contextlib.suppress(Exception):  # The package tandem describes the errors of its functions itself.
         return _members(**{**getattr(error, "_tandem_members"), **code})
     trace, kind = traceback.format_exc()[-_PIECE:], type(error).__name__
@@ -254,6 +269,8 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
         if job._is_tracked and not job.canceled:
             _remember_unclean(job)
         stop = job._stop
+    if _worker.stop_signal:
+        _retire()  # The node must know before it sends the next job.
     if _worker.signal_exit and not job._cancel:
         name = _signal_behind(job, _worker.signal_exit)
         _worker.write(_frame('"retire"' + _members(reason=f"its handler of {name} has exited")))
