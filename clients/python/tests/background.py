@@ -33,6 +33,17 @@ def flaky(failures: int, how: str = "") -> int:
     return hooked.get()
 
 
+@app.function(retries=2, retry_delay="1ms")
+def miscount() -> None:
+    return 1
+
+
+@app.function(retries=2, retry_delay="1ms")
+def spill():
+    yield 1
+    return object()
+
+
 @app.function
 def doze(times: int) -> int:
     if hooked.get() <= times:

@@ -6,7 +6,9 @@ from pathlib import Path
 
 from django.conf import settings
 from django.db import connection, transaction
+from django.dispatch import receiver
 from django.tasks import task
+from django.tasks.signals import task_finished
 
 import tandem.django
 
@@ -40,6 +42,25 @@ def flaky(context, failures):
 def doze(context):
     if context.attempt == 1:
         raise tandem.Snooze(0)
+
+
+@tandem.django.options(retries=1, retry_delay="1ms")
+@task
+def fails_afterwards(where):
+    if where == "connection":
+        connection.close_if_unusable_or_obsolete = fail_once
+    return object() if where == "result" else where
+
+
+def fail_once():
+    del connection.close_if_unusable_or_obsolete
+    raise Broken("in the connection")
+
+
+@receiver(task_finished)
+def notify(task_result, **_):
+    if task_result.args == ["receiver"]:
+        raise Broken("in the receiver")
 
 
 @task

@@ -45,6 +45,13 @@ def test_a_task_has_the_options_of_runs(site):
     assert last.exception_class is site.Broken
 
 
+@pytest.mark.parametrize("where", ["result", "receiver", "connection"])
+def test_a_task_that_has_returned_is_not_repeated(site, where):
+    result = finished(site.fails_afterwards.enqueue(where))
+    assert (result.status, result.attempts) == ("FAILED", 1)
+    assert "its work was done" in site.client.get_run(result).reason
+
+
 def test_a_snooze_is_no_error(site):
     result = finished(site.doze.enqueue())
     assert (result.status, result.attempts, result.errors) == ("SUCCESSFUL", 2, [])

@@ -24,7 +24,7 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
 from ._app import App
-from ._handler import current_job, helper, mismatch
+from ._handler import after_work, current_job, helper, mismatch
 
 PLAIN, ASYNC = "django_task", "django_async_task"
 
@@ -114,21 +114,25 @@ class _Connections:
         db.reset_queries()
         db.close_old_connections()
 
-    def __exit__(self, *error: object) -> None:
+    def __exit__(self, kind: object, *error: object) -> None:
         if current_job().canceled:  # The cancel may have interrupted a query.
             db.connections.close_all()
-        else:
+            return
+        with after_work(kind is None):
             db.close_old_connections()
 
     async def __aenter__(self) -> None:
         await sync_to_async(self.__enter__)()
 
-    async def __aexit__(self, *error: object) -> None:
-        await sync_to_async(db.close_old_connections)()
+    async def __aexit__(self, kind: object, *error: object) -> None:
+        with after_work(kind is None):
+            await sync_to_async(db.close_old_connections)()
 
 
 class _Attempt:
     """One attempt of a task, with the TaskResult that its context and the signals get."""
+
+    _has_returned = False
 
     def __init__(self, path: str, args: Any, kwargs: Any, using: Any) -> None:
         job, task = current_job(), find_task(path).using(**using)
@@ -138,7 +142,9 @@ class _Attempt:
         self._result = new_result(task, job.caller_id, status, args, kwargs, worker_ids=workers, **times)
 
     def send(self, signal: Any) -> None:
-        if self._result.status != TaskResultStatus.READY:  # A task that waits again has not finished.
+        if self._result.status == TaskResultStatus.READY:  # A task that waits again has not finished.
+            return
+        with after_work(self._has_returned):
             signal.send(type(self._result.task.get_backend()), task_result=self._result)
 
     def call(self) -> Any:
@@ -149,7 +155,9 @@ class _Attempt:
         return [TaskContext(task_result=result), *result.args] if result.task.takes_context else [*result.args]
 
     def succeed(self, value: Any) -> Any:
-        value = normalize_json(value)
+        self._has_returned = True
+        with after_work():
+            value = normalize_json(value)
         self._end(TaskResultStatus.SUCCESSFUL)
         object.__setattr__(self._result, "_return_value", value)
         return value

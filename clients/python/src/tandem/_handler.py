@@ -32,6 +32,17 @@ def mismatch(error: BaseException) -> BaseException:
     return error
 
 
+@contextlib.contextmanager
+def after_work(is_done: bool = True) -> Iterator[None]:
+    """Marks an error as a failure after the function has returned, for which the function must not run again."""
+    try:
+        yield
+    except Exception as error:
+        if is_done:
+            vars(error)["_tandem_done"] = True
+        raise
+
+
 class Invocation:
     """One run of a function. As a context manager, it describes the function's exception for the caller."""
 
@@ -82,14 +93,19 @@ class Invocation:
             raise refusal from None
         return self._endpoint.function(*args, **kwargs)
 
+    def result(self, value: Any) -> Any:
+        """Returns the message for what the function has returned."""
+        with after_work():
+            return self._signature.write_result(value, self._is_exact)
+
     def message(self, value: Any) -> Any:
-        """Returns the message for a result, or for one value of a stream."""
-        message = self._signature.write_result(value, self._is_exact)
-        return frozen(message) if self._endpoint.streams else message
+        """Returns the message for one value of a stream."""
+        return frozen(self._signature.write_result(value, self._is_exact))
 
     def returned(self, value: Any) -> Any:
         """Returns the message for what a generator has returned."""
-        return frozen(self._signature.write_returned(value, self._is_exact))
+        with after_work():
+            return frozen(self._signature.write_returned(value, self._is_exact))
 
 
 def handler_of(endpoint: Definition) -> Callable[[Any, Any], Any]:
@@ -98,13 +114,13 @@ def handler_of(endpoint: Definition) -> Callable[[Any, Any], Any]:
 
     def call(job: Any, message: Any) -> Any:
         with Invocation(endpoint, job, message) as run, Around(hooks):
-            return run.message(run.call())
+            return run.result(run.call())
 
     async def call_async(job: Any, message: Any) -> Any:
         with Invocation(endpoint, job, message) as run:
             async with Around(hooks):
                 result = run.call()
-                return run.message(await result if inspect.isawaitable(result) else result)
+                return run.result(await result if inspect.isawaitable(result) else result)
 
     def stream(job: Any, message: Any) -> Generator[Any, None, Any]:
         run = Invocation(endpoint, job, message)
