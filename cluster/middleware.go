@@ -79,14 +79,21 @@ type wrappedCall struct {
 
 // run returns the error of the middleware. If that has left the endpoint running on another goroutine, run waits for it,
 // because the next turn must not begin.
-func (c *wrappedCall) run(ctx context.Context, all []Middleware) error {
+func (c *wrappedCall) run(ctx context.Context, all []Middleware) (err error) {
+	err = errMiddlewarePanic // Unless it returns.
 	defer func() {
 		if c.isTaken.Swap(true) {
 			<-c.ended
 		}
+		// A middleware may commit what the handler has prepared, so its failure means that the work is not done.
+		if c.hasSucceeded && err != nil {
+			noteReturn(ctx, err)
+		}
 	}()
 	return c.next(ctx, all)
 }
+
+var errMiddlewarePanic = errors.New("a middleware has panicked")
 
 // next calls the first of rest, or the endpoint if there is none.
 func (c *wrappedCall) next(ctx context.Context, rest []Middleware) error {

@@ -44,6 +44,7 @@ func (r *runner) tryEndpoints(p *cluster.Portal) error {
 // recordContext is called when the context of an attempt has ended.
 func (r *runner) recordContext(s cluster.State) {
 	r.end.Context = s.Context
+	r.end.Answer = s.Failure
 	r.end.Stack = stackOf(s)
 	r.end.Output = outputOf(s.Failure)
 }

@@ -21,6 +21,7 @@ type End struct {
 	Result value.Undecoded // Of a function or a task.
 	CBOR   value.CBOR      // In place of Result, for OnlyCBOR.
 	Exit   *Exit           // In place of Result, for a program. A status other than 0 is no error.
+	Answer error           // What the actor has sent in place of a result. Err may add the caller's own cancel to it.
 	Stack  string          // The stack trace that the work has reported with its failure, or when it was canceled.
 	Output []byte          // The last 8 KiB that a function has printed, if it has failed.
 

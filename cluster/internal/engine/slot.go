@@ -203,6 +203,7 @@ func inSlot[P driver.Peer](s *Slot, endpoint func(context.Context, P, []byte) ([
 			Run: a.Run, By: s.call.Peer().Name, Number: a.Number, Retries: a.Retries, Tick: a.Tick, After: a.After, Report: s.setProgress,
 			Awaited: a.Awaited, ReadAfter: s.table.ReadAfter,
 		}}
+		run.attempt.OnReturn = run.noteReturn
 		// The gate of a term may still hold the call back or refuse it, so its guard begins the run.
 		if s.key.actor.term == nil {
 			if err := beginRun(run); err != nil {
@@ -248,6 +249,8 @@ type runContext struct {
 	attempt  attempt.Attempt
 	began    time.Time
 	deadline time.Time // Zero unless the timeout counts from the begin. The manager enforces it.
+
+	hasReturned bool // The facts say whether a stop had reached the handler.
 }
 
 // Value implements [context.Context].
@@ -290,20 +293,50 @@ func beginRun(ctx context.Context) (refusal error) {
 	return nil
 }
 
-// end frees the slot after its handler has returned err.
+// noteStop records whether a stop has reached the handler by now.
+func (c *runContext) noteStop() {
+	f := &c.attempt.Facts
+	if canceled, ok := errors.AsType[*fault.Canceled](context.Cause(c.Context)); ok {
+		f.Stop, f.IsClosing = canceled, c.slot.table.node.IsClosed()
+	}
+	// The handler may see its deadline before the cancel arrives.
+	if deadline, ok := c.Deadline(); ok && !time.Now().Before(deadline) {
+		f.IsLate = true
+	}
+}
+
+// noteReturn records that the handler has returned err. It implements [attempt.Attempt].OnReturn.
+func (c *runContext) noteReturn(err error) {
+	c.hasReturned = true
+	c.noteStop()
+	f := &c.attempt.Facts
+	isUndisturbed := c.Err() == nil && !f.IsLate
+	// With these very values, a handler says that it has done nothing. A wrapped one may be from halfway through its work.
+	isRefusal := err == fault.ErrBusy || err == fault.ErrDraining //nolint:errorlint // Must not unwrap.
+	f.IsDone = isUndisturbed && err == nil
+	f.HasFailed = isUndisturbed && err != nil && !isRefusal
+}
+
+// end frees the slot after its endpoint has returned err, and reports how the handler has ended.
 func (c *runContext) end(err error) {
 	s := c.slot
-	hint, hasHint := errors.AsType[attempt.Hint](fault.Sane(err))
+	if !c.hasReturned {
+		c.noteStop()
+	}
+	facts := c.attempt.Facts
+	if hint, ok := errors.AsType[attempt.Hint](fault.Sane(err)); ok {
+		facts.NoRetry, facts.RetryIn = hint.RetryHint()
+	}
+	var stop *[]byte
+	if facts.Stop != nil {
+		stop = new(fault.Marshal(facts.Stop, s.key.actor.ID))
+	}
 	s.change(func() {
 		if !s.report.HasBegun {
 			return
 		}
 		s.report.HasEnded, s.report.Took = true, time.Since(c.began)
-		s.report.IsLate = !c.deadline.IsZero() && !time.Now().Before(c.deadline)
-		s.report.IsMismatch = c.attempt.IsMismatch
-		if hasHint {
-			s.report.NoRetry, s.report.RetryIn = hint.RetryHint()
-		}
+		s.report.SetFacts(facts, stop)
 		s.stopLease()
 		s.table.leave(s)
 	})

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// An Attempt is one try of a run. It does not change once its handler has begun.
+// An Attempt is one try of a run. Once its handler has begun, only the endpoint changes it, to report its end.
 type Attempt struct {
 	Run     [16]byte // The id of the run.
 	By      string   // Who has started it: OWNER or OWNER/user.
@@ -20,7 +20,9 @@ type Attempt struct {
 	Awaited   *Awaited // Nil if After is.
 	ReadAfter ReadAfter
 
-	IsMismatch bool // Its argument could not be decoded, so its handler never begins.
+	Facts Facts
+	// OnReturn adds to Facts how the handler has returned. A pool sets it to nil, and reports what its worker has done.
+	OnReturn func(error)
 
 	TestCall *Call // In a unit test, it stands in for the call, because no endpoint runs.
 }

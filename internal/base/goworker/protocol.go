@@ -15,6 +15,7 @@ package goworker
 import (
 	"time"
 
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempt"
 )
@@ -80,11 +81,41 @@ type Report struct {
 	IsExpired bool // The node has canceled the handler at the end of its lease.
 	Progress  *attempt.Progress
 
-	HasEnded bool // The handler has returned, and the fields below are set.
-	IsLate   bool // Attempt.Timeout had passed.
+	// HasEnded says that the handler has returned, and that the fields below are set. All but Took are those of
+	// [attempt.Facts].
+	HasEnded bool
+	IsLate   bool
 	NoRetry  bool
 	RetryIn  time.Duration
 	Took     time.Duration // From the begin of the handler to its return.
 
-	IsMismatch bool // The argument could not be decoded, so the code of the program has not run.
+	IsMismatch bool
+
+	// Nodes of release 0.6.0 do not send what follows.
+	Stop      *[]byte `cbor:",omitempty"` // As [fault.Marshal] encodes it. The pointer keeps reports comparable.
+	IsClosing bool    `cbor:",omitempty"`
+	IsDone    bool    `cbor:",omitempty"`
+	HasFailed bool    `cbor:",omitempty"`
+}
+
+// SetFacts puts f into r. stop is the encoded f.Stop, or nil.
+func (r *Report) SetFacts(f attempt.Facts, stop *[]byte) {
+	r.Stop, r.IsClosing = stop, f.IsClosing
+	r.IsLate, r.IsMismatch = f.IsLate, f.IsMismatch
+	r.IsDone, r.HasFailed = f.IsDone, f.HasFailed
+	r.NoRetry, r.RetryIn = f.NoRetry, f.RetryIn
+}
+
+// Facts returns what r says about the end of the handler.
+func (r *Report) Facts() attempt.Facts {
+	f := attempt.Facts{
+		IsClosing: r.IsClosing, IsLate: r.IsLate, IsDone: r.IsDone, HasFailed: r.HasFailed,
+		NoRetry: r.NoRetry, RetryIn: max(0, r.RetryIn),
+		// A middleware may have turned the refusal into a final error.
+		IsMismatch: r.IsMismatch && !r.NoRetry,
+	}
+	if r.Stop != nil {
+		f.Stop, _ = fault.Unmarshal(*r.Stop) // If it is damaged, the answer of the call still ends the run.
+	}
+	return f
 }

@@ -40,6 +40,7 @@ type RunState struct {
 	Result     json.RawMessage `json:"result,omitempty" doc:"The result of the endpoint, while it is kept, for clients that may read the output. Any JSON."`
 	ResultGone bool            `json:"result_gone,omitempty" doc:"The run had a result, and neither its node nor the history has it."`
 	Error      *runs.Failure   `json:"error,omitempty" doc:"Why a run in the state error has failed. Only for its owner and admins."`
+	Stack      string          `json:"stack,omitempty" doc:"What the work has made of a cancel or a timeout: where it was, and its own error. Only for its owner and admins."`
 	Canceled   *int            `json:"canceled,omitempty" doc:"Only after the cancel of a batch: how many of its runs were canceled. The other members then describe its newest run."`
 	RetriedAs  identity.UUID   `json:"retried_as,omitzero" doc:"The queued run that repeats this one, which did not succeed. Only in the answer to a GET."`
 	Link       string          `json:"link,omitempty" doc:"Its page in the dashboard, if the address of that is known."`
@@ -79,7 +80,9 @@ func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 	if end.Source == "" && end.Stack == "" { // Its node may not have answered.
 		end = runs.RecordedEnd(end.Run, &record)
 	}
-	state.Error = end.Failure()
+	if state.Error = end.Failure(); state.Error == nil {
+		state.Stack = end.Stack
+	}
 	if json.Valid(record.Args) {
 		state.Arguments = record.Args
 	}

@@ -205,7 +205,7 @@ func failureOfRun(s *gateway.RunState) *runapi.Failure {
 	if s.State == journal.RunOK || !s.IsOver() {
 		return nil
 	}
-	f := &runapi.Failure{Kind: runapi.Failed, Text: s.Reason, Source: s.Actor, Canceller: s.Canceller}
+	f := &runapi.Failure{Kind: runapi.Failed, Text: s.Reason, Source: s.Actor, Canceller: s.Canceller, Stack: s.Stack}
 	if s.Actor.IsZero() { // It has ended in the queue.
 		f.Source = parseActor(s.Actor.Name)
 	}

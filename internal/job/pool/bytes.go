@@ -41,6 +41,7 @@ func (e *Entrance) execs() (all []cluster.Endpoint) {
 // free, and returns how it exited. A nonzero status is a result for the caller, so it is reported as a failure but not
 // returned as an error.
 func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.ExecArgs) (none jobs.Exit, err error) {
+	takeOver(ctx)
 	// Count the job, so that a drain of the actor waits for it.
 	if err := s.enterJob(ctx); err != nil {
 		return none, err

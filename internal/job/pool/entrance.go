@@ -116,6 +116,7 @@ func (s served) acceptCall(ctx context.Context, arg value.Undecoded) (payload, e
 // hook may first delay or refuse the job, for example while changed code is reloaded. That does not apply to a plain
 // program (isLines), which starts anew for each job. opener is the stream to the caller, or nil for a call.
 func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecoded) (payload, error) {
+	takeOver(ctx)
 	arg, err := s.decodeArgument(sent, opener)
 	if err != nil {
 		return null, badArgument(s.name, err)

@@ -207,3 +207,23 @@ func TestFiles_manyAreRemovedBeforeThePoolCloses(t *testing.T) {
 		t.Errorf("%v, and there is %v", err, left)
 	}
 }
+
+func TestFiles_R19_failedFetchLeavesTheWorkDone(t *testing.T) {
+	t.Parallel()
+	s := open(t, Config{Accept: everything}.asShell())
+	for script, isDone := range map[string]bool{"seq 5000 >b": true, "seq 5000 >b; exit 1": false} {
+		ctx, tracker := s.track("")
+		arg := jobs.ExecArgs{Args: [][]byte{[]byte(script)}, Fetch: []string{"*"}}
+		_, err := jobs.Open(ctx, s.near.Portal(s.to.ID()), jobs.ExecOf("run"), arg, func(_, reading context.Context, c *programParent, _ cluster.None) error {
+			for _, err := range c.All(reading) {
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if facts := tracker.Facts(); err == nil || facts.IsDone != isDone {
+			t.Errorf("%s: the job ends with %v and %+v", script, err, facts)
+		}
+	}
+}

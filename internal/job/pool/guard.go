@@ -2,9 +2,7 @@ package pool
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"reflect"
 	"sync"
 	"time"
 
@@ -189,22 +187,6 @@ func (j *job) registerDeadline(w *proc) error {
 		}
 		return w.tree, w.tree.AddDeadline(j.id, kill)
 	})
-}
-
-// noteTimeout records the run of j as timed out if the job failed with Go's deadline error at about its deadline. A
-// worker in Go may notice the timeout before this process does, and that must not count as an ordinary failure.
-func (j *job) noteTimeout() {
-	g := j.guard
-	// Only the job of a run has a guard.
-	if g == nil {
-		return
-	}
-	e, ok := errors.AsType[*JobError](j.err)
-	if ok && e.Type == reflect.TypeOf(context.DeadlineExceeded).String() && j.isTimedOut() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.err = cmp.Or(g.err, ErrTimedOut)
-	}
 }
 
 // deadline returns when j times out, and whether it has a deadline. The timeout of a run is in j.guard, as an instant

@@ -111,8 +111,11 @@ func TestGuard_timeoutThatTheWorkerNoticesFirstCounts(t *testing.T) {
 	s := open(t, Config{Workers: 1}.as("worker"))
 	ctx, g := s.guard(Deadlines{Timeout: process.Now().Add(500 * time.Millisecond), Grace: time.Hour})
 	g.timer.Stop() // As if this process were late.
-	if _, err := lingerJob.Call(ctx, s.near.Portal(s.to.ID()), nil); err == nil || g.Err() != ErrTimedOut {
-		t.Errorf("got %v and %v, want ErrTimedOut", err, g.Err())
+	tracker := s.pool.Track("ann", g.caller, Attempt{})
+	defer tracker.Close()
+	_, err := lingerJob.Call(ctx, s.near.Portal(s.to.ID()), nil)
+	if facts := tracker.Facts(); err == nil || !facts.IsLate || facts.HasFailed {
+		t.Errorf("got %v and %+v, want a late job", err, facts)
 	}
 }
 

@@ -72,6 +72,7 @@ type job struct {
 	delivery           *delivery // Set if its result is large.
 	cancelSentAt       time.Time // When the pool decided to send the worker a cancel, or zero.
 	answeredBeforeStop bool      // The answer came before the pool asked the worker to end the job.
+	isDone             bool      // Its work has succeeded before any stop, but it has no answer that says so.
 	isTooLateToCancel  bool      // The answer is being passed to the scheduler, so a cancel comes too late.
 	leftRunning        string    // What the canceled job has left running, or "".
 	endReason          scheduler.Reason
@@ -209,11 +210,13 @@ func (p *Pool) schedule(j *job) error {
 
 // settle logs and counts the ended job j. It returns why j has failed, if it has, and the error for its caller.
 func (p *Pool) settle(j *job) (failure, err error) {
+	defer j.passFacts()
 	if err := j.snoozed(); err != nil {
 		p.meter.tally.add(j, nil)
 		return nil, err
 	}
 	err = p.outcome(j)
+	j.noteEnd(err)
 	if err != nil {
 		p.logFailure(j, err)
 		p.reportOutput(j)
@@ -228,7 +231,7 @@ func (p *Pool) settle(j *job) (failure, err error) {
 	p.meter.tally.add(j, failure)
 	// If the worker keeps the state of one key (an entity), the error must also say when that state is lost.
 	if p.entity != nil {
-		return failure, j.tracker.withHint(j.ctx, p.entity.explain(j, err))
+		return failure, p.entity.explain(j, err)
 	}
 	return failure, err
 }
@@ -337,8 +340,6 @@ func (p *Pool) callWorker(w *proc, j *job) {
 	if j.answer != nil {
 		j.result = j.answer.result
 		j.fail(j.answer.err)
-		// The worker may notice the deadline first. Its error must then count as a timeout, not as a failure.
-		j.noteTimeout()
 	}
 	j.awaitDelivery(w)
 }

@@ -2,7 +2,6 @@ package pool
 
 import (
 	"context"
-	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/journal"
@@ -10,7 +9,7 @@ import (
 )
 
 // The manager of an entity's queued run may be on another node, so it cannot call [Pool.Track]. It reaches the job as it
-// reaches a Go endpoint: the attempt is in the ctx, and the wish about a retry is in the error.
+// reaches a Go endpoint: the attempt is in the ctx, and takes the facts about the job's end.
 
 // trackerIn returns a tracker for the attempt in ctx, which needs no closing and passes output on to watcher. Without
 // an attempt, it returns watcher, which may be nil.
@@ -30,27 +29,17 @@ func trackerIn(ctx context.Context, watcher *Tracker) *Tracker {
 	return t
 }
 
-// withHint adds to err what the job has said about a retry, if ctx has an attempt.
-func (t *Tracker) withHint(ctx context.Context, err error) error {
-	if err == nil || attempt.Of(ctx) == nil {
-		return err
+// takeOver tells the attempt in ctx, if any, that the endpoint is no handler of the user. Its errors may be refusals of
+// the pool, and only the job says how the work has ended.
+func takeOver(ctx context.Context) {
+	if a := attempt.Of(ctx); a != nil {
+		a.OnReturn = nil
 	}
-	noRetry, delay := t.Hint()
-	if !noRetry && delay == 0 {
-		return err
-	}
-	return hintedError{err, noRetry, delay}
 }
 
-// A hintedError is the error of a job that has a wish about its retry.
-type hintedError struct {
-	error
-	noRetry bool
-	delay   time.Duration
+// passFacts gives the attempt in the ctx of the ended job j, if any, what is known of its end.
+func (j *job) passFacts() {
+	if a := attempt.Of(j.ctx); a != nil {
+		a.Facts = j.tracker.Facts()
+	}
 }
-
-// Unwrap returns the error of the job.
-func (e hintedError) Unwrap() error { return e.error }
-
-// RetryHint implements [attempt.Hint].
-func (e hintedError) RetryHint() (noRetry bool, delay time.Duration) { return e.noRetry, e.delay }

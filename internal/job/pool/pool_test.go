@@ -52,6 +52,8 @@ func TestMain(m *testing.M) {
 		}
 	case "graceful":
 		serveGracefully()
+	case "catching":
+		serveCatching()
 	case "background":
 		serveBackground()
 	case "http":
@@ -315,4 +317,16 @@ func serveGracefully() {
 		<-ctx.Done()
 		return nil, nil
 	}))
+}
+
+// serveCatching catches SIGTERM, until a job stops that and sends the signal.
+func serveCatching() {
+	_, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	_ = worker.Serve(
+		worker.Func("pid", func(context.Context, any) (int, error) { return os.Getpid(), nil }),
+		worker.Func("term", func(context.Context, any) (any, error) {
+			stop()
+			_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
+			select {}
+		}))
 }

@@ -204,6 +204,8 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 		// to write.
 		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.Out) || process.IsFull(s.Errs)) {
 			failed <- errors.New("its output is incomplete: processes of the job still waited for a slow reader after the program had ended, and were killed; have the program wait for them")
+		} else {
+			j.isDone = hasSucceeded(w.exit)
 		}
 		// The program is gone. Bound how long the caller of a canceled job may read, and interrupt the input.
 		unlimit = j.limitOutput(outputWait)
@@ -241,6 +243,12 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 	default:
 		return to.ended(w.exit, w.stderr.String())
 	}
+}
+
+// hasSucceeded reports whether a program has exited with 0 by itself, and within its limits.
+func hasSucceeded(exit process.Exit) bool {
+	isUndisturbed := exit.Rung == process.Running && exit.Exceeded == 0 && !exit.Expired
+	return isUndisturbed && exit.Code == 0
 }
 
 // resultMargin is how long before its deadline a job stops waiting for the processes that its program has left

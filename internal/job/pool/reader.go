@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
@@ -16,11 +17,15 @@ import (
 type answer struct {
 	result payload
 	err    error
-	stack  string       // Where the job was when it was canceled.
+	stack  string       // What the job adds to its cancel, if one has ended it: where it was, and its own error.
 	clean  bool         // See [worker.Frame].
 	left   string       // See [worker.Frame].
 	others []int        // The child processes that belong to other jobs of the worker, or to none.
 	mark   process.Mark // When the answer arrived; only set if the worker runs several jobs at once.
+
+	isDone     bool // The handler has succeeded, even if err is set.
+	isLate     bool // See [worker.Frame].
+	isMismatch bool // See [worker.Frame].
 
 	errorType   string       // The start of [JobError].Type. It is short, because the scheduler keeps it.
 	isExpected  bool         // See [worker.CodeExpected].
@@ -103,12 +108,16 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		j.stream.put(message{v, err, size}, isShared)
 		return nil
 	case worker.KindResult:
+		a.isDone = true
 		if a.result, a.err = w.valueOf(j, f); a.err != nil && !isShared {
+			p.noteDone(j)
 			return a.err
 		}
 	case worker.KindError:
 		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
-		a.errorType = fmt.Sprintf("%.200s", f.Type)
+		a.errorType, a.stack = fmt.Sprintf("%.200s", f.Type), detailOf(f)
+		a.isDone, a.isLate = f.Done, f.Late
+		a.isMismatch = f.Mismatch
 		// An error that the handler declared, or gave a retry hint for, does not count against the worker's health.
 		a.isExpected = f.Code == worker.CodeExpected || f.NoRetry || f.RetryMS > 0
 		a.isExpected = a.isExpected || f.Mismatch
@@ -118,7 +127,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		}
 	case worker.KindCanceled:
 		// The caller sees this error only if there was no cancel, whose cause would take precedence.
-		a.stack, a.err = f.Trace, errors.New("the worker reports the job as canceled, but the pool has not canceled it")
+		a.stack, a.err = detailOf(f), errors.New("the worker reports the job as canceled, but the pool has not canceled it")
 		// Unless the worker calls it safe, the cancel may have hit code that did not expect it, and damaged the worker.
 		// An HTTP or MCP server is not interrupted: it only sees its client leave.
 		a.interrupted = !f.Safe && w.cfg.Protocol == Worker
@@ -139,6 +148,21 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	p.mu.Unlock()
 	j.closeAnswered()
 	return nil
+}
+
+// detailOf returns what the frame f says about the error of a canceled job.
+func detailOf(f *worker.Frame) string {
+	if f.Message == "" || strings.Contains(f.Trace, f.Message) {
+		return f.Trace
+	}
+	return f.Type + ": " + f.Message + "\n" + f.Trace
+}
+
+// noteDone records that j has sent a result that breaks the protocol. Its work is done, although it ends with its worker.
+func (p *Pool) noteDone(j *job) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	j.isDone = j.cancelSentAt.IsZero()
 }
 
 // noteProcesses copies from the frame f to a which child processes do not belong to the answered job, so that the

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -75,9 +76,34 @@ async def gathers(job, _):
 
 def deliberate(job, _):
     assert signal.getsignal(signal.SIGTERM) is leave
-    assert signal.signal(signal.SIGTERM, lambda *_: None) is leave
+    assert signal.signal(signal.SIGTERM, signal.SIG_IGN) is leave
     signal.raise_signal(signal.SIGTERM)
     sys.exit(0)
+
+def flag(number):
+    signal.signal(number, lambda *_: None)
+    signal.raise_signal(number)
+
+def exits_by_flag(job, _):
+    flag(signal.SIGHUP)
+    sys.exit(0)
+
+def returns_by_flag(job, _):
+    flag(signal.SIGTERM)
+
+def returns_at_ctrl_c(job, _):
+    with contextlib.suppress(KeyboardInterrupt):
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        work(signal.SIGINT)
+
+async def returns_by_event(job, _):
+    stop = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+    signal.raise_signal(signal.SIGTERM)
+    await stop.wait()
+
+def reloads(job, _):
+    flag(signal.SIGHUP)
 
 def budget(job, _):
     def expire(*_):
@@ -102,7 +128,8 @@ def dumps(job, _):
 def pid(job, _):
     return os.getpid()
 
-worker.serve(plain, rows, swallows, alarm, converts, own_loop, in_child, blocks, waits, gathers, deliberate, budget, reaps, dumps, pid)
+worker.serve(plain, rows, swallows, alarm, converts, own_loop, in_child, blocks, waits, gathers, deliberate, budget, reaps, dumps, pid,
+    exits_by_flag, returns_by_flag, returns_at_ctrl_c, returns_by_event, reloads)
 `
 
 const exitingNodeJS = `
@@ -170,7 +197,7 @@ func TestSignal_exitOfAHandlerFailsAPythonJob(t *testing.T) {
 		endpoints   string
 	}{
 		"main thread": {1, false, "plain"},
-		"forked":      {1, true, "rows swallows alarm converts own_loop in_child blocks waits gathers"},
+		"forked":      {1, true, "rows swallows alarm converts own_loop in_child blocks waits gathers exits_by_flag returns_by_flag returns_at_ctrl_c returns_by_event"},
 		"threads":     {2, true, "plain rows blocks"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -197,7 +224,7 @@ func TestSignal_ownExitOfAPythonJobSucceeds(t *testing.T) {
 	t.Parallel()
 	s := open(t, withProgram(t, python(t), exitingPython))
 	before, _ := keyPID.Call(s.ctx(), s.to, nil)
-	for _, endpoint := range []string{"deliberate", "budget", "reaps", "dumps"} {
+	for _, endpoint := range []string{"deliberate", "budget", "reaps", "dumps", "reloads"} {
 		err := s.finish(endpoint)
 		if after, _ := keyPID.Call(s.ctx(), s.to, nil); err != nil || after != before {
 			t.Errorf("%s: %v; the worker was %d, and is %d", endpoint, err, before, after)
@@ -226,6 +253,53 @@ func TestSignal_exitOfAHandlerFailsTheJobsOfOtherWorkers(t *testing.T) {
 			t.Parallel()
 			text := fmt.Sprint(open(t, config(t)).finish("rows"))
 			if !strings.Contains(text, "worker died") && !strings.Contains(text, "before the answer was complete") {
+				t.Error(text)
+			}
+		})
+	}
+}
+
+// The program may have set a flag that would end each later job early.
+func TestSignal_retiresAnIdleWorkerThatCatchesIt(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	for name, config := range map[string]func(*testing.T) Config{
+		"Go": func(*testing.T) Config { return Config{Workers: 1}.as("catching") },
+		"Python": func(t *testing.T) Config {
+			return withProgram(t, python(t), "import os, signal, worker\nsignal.signal(15, lambda *_: None)\ndef pid(job, _): return os.getpid()\nworker.serve(pid)")
+		},
+		"Node.js": func(t *testing.T) Config {
+			return withProgram(t, nodeJS(t), `process.on("SIGTERM", () => {}); require("./worker.cjs").serve({ pid: () => process.pid })`)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := open(t, config(t))
+			pid, err := keyPID.Call(s.ctx(), s.to, nil)
+			if err != nil || syscall.Kill(pid, syscall.SIGTERM) != nil {
+				t.Fatalf("worker %d: %v", pid, err)
+			}
+			s.await("the end of the worker", func() bool { return dead(pid) })
+			if err := s.finish("pid"); err != nil {
+				t.Errorf("the next job: %v", err)
+			}
+		})
+	}
+}
+
+// Watching for a signal must not keep it from ending a program that does not catch it, or no longer does.
+func TestSignal_stillKillsABusyWorkerThatDoesNotCatchIt(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	const nodeJSProgram = `const f = () => {}; process.on("SIGTERM", f);
+require("./worker.cjs").serve({ term() { process.off("SIGTERM", f); process.kill(process.pid); for (;;); } })`
+	for name, config := range map[string]func(*testing.T) Config{
+		"Go":      func(*testing.T) Config { return Config{Workers: 1}.as("catching") },
+		"Node.js": func(t *testing.T) Config { return withProgram(t, nodeJS(t), nodeJSProgram) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if text := fmt.Sprint(open(t, config(t)).finish("term")); !strings.Contains(text, "signal: terminated") {
 				t.Error(text)
 			}
 		})

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -43,15 +42,12 @@ type Tracker struct {
 	caller  sender
 	attempt Attempt
 
-	isMismatch atomic.Bool
-
 	mu       sync.Mutex      // Guards what follows.
 	ctx      context.Context // That of the job; nil until it has arrived.
 	began    time.Time
 	progress *journal.Progress
-	noRetry  bool
-	delay    time.Duration
-	snoozes  bool // The job wants to run again after delay, without a retry.
+	facts    attempt.Facts
+	snoozes  bool // The job wants to run again after facts.RetryIn, without a retry.
 }
 
 // A sender is the caller of a job. Its id is not enough, because another owner may choose that for a run.
@@ -98,29 +94,6 @@ func (j *job) begin() {
 	}
 }
 
-// Hint returns what the ended job said about a retry. noRetry is set after a bad request, an error that the handler
-// declared as final, or a cancel aimed at the job itself. delay is zero unless the job chose the pause. A nil t has no
-// hint.
-func (t *Tracker) Hint() (noRetry bool, delay time.Duration) {
-	if t == nil {
-		return false, 0
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.noRetry || t.isCanceledByID(), t.delay
-}
-
-// IsMismatch reports whether the worker has said that the job does not fit its code, and has not begun. A cancel
-// by a third party wins over that.
-func (t *Tracker) IsMismatch() bool {
-	if !t.isMismatch.Load() {
-		return false
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return !t.isCanceledByID()
-}
-
 // watch records the ctx of the job.
 func (t *Tracker) watch(ctx context.Context) {
 	t.mu.Lock()
@@ -140,7 +113,7 @@ func (t *Tracker) isCanceledByID() bool {
 	return ok && !slices.Contains([]identity.UUID{t.caller.id, state.Me.UUID, state.Me.Node.UUID}, c.Canceller.UUID)
 }
 
-// Close releases t. Progress and Hint still work.
+// Close releases t. Progress and Facts still work.
 func (t *Tracker) Close() {
 	if t != nil {
 		t.pool.trackers.CompareAndDelete(t.caller, t)
@@ -171,16 +144,13 @@ func (t *Tracker) setRetryHint(noRetry bool, delay time.Duration) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.noRetry, t.delay = noRetry, delay
+	t.facts.NoRetry, t.facts.RetryIn = noRetry, delay
 	t.snoozes = false
 }
 
 // readRetryHint takes the hint about a retry from an error frame. A declared error wants no retry, unless it names a
 // pause.
 func (t *Tracker) readRetryHint(f *worker.Frame) {
-	if t != nil {
-		t.isMismatch.Store(f.Mismatch)
-	}
 	delay := time.Duration(min(max(0, f.RetryMS), math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 	t.setRetryHint(f.NoRetry || f.Code == worker.CodeExpected && delay == 0, delay)
 	if f.Snooze {

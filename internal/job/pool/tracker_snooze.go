@@ -15,7 +15,7 @@ func (t *Tracker) snooze(delay time.Duration) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.noRetry, t.delay = false, max(delay, time.Millisecond)
+	t.facts.NoRetry, t.facts.RetryIn = false, max(delay, time.Millisecond)
 	t.snoozes = true
 }
 
@@ -34,5 +34,5 @@ func (j *job) snoozed() error {
 	case t.isCanceledByID():
 		return context.Cause(j.ctx)
 	}
-	return &attempt.Snooze{Delay: t.delay, IsInRun: true}
+	return &attempt.Snooze{Delay: t.facts.RetryIn, IsInRun: true}
 }

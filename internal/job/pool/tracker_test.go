@@ -112,12 +112,12 @@ func (s *fixture) track(reason string) (context.Context, *Tracker) {
 
 // reported returns the progress and the hint of t as text.
 func reported(t *Tracker) string {
-	noRetry, delay := t.Hint()
+	f := t.Facts()
 	p := t.Progress()
 	if p == nil {
 		p = new(journal.Progress)
 	}
-	return fmt.Sprintf("%d/%d %s %v %v", p.Done, p.Total, p.Text, noRetry, delay)
+	return fmt.Sprintf("%d/%d %s %v %v", p.Done, p.Total, p.Text, f.NoRetry, f.RetryIn)
 }
 
 func TestTracker_connectsAWorkerWithItsRun(t *testing.T) {
@@ -196,7 +196,7 @@ func TestTracker_wantsNoRetryAfterACancelByID(t *testing.T) {
 		_, err := cluster.Func[string, any]("work").Call(ctx, s.near.Portal(s.to.ID()), "wait")
 		wg.Wait()
 		cancel()
-		if noRetry, _ := tracker.Hint(); noRetry != isByID {
+		if noRetry := tracker.Facts().NoRetry; noRetry != isByID {
 			t.Errorf("after %v, noRetry is %t", err, noRetry)
 		}
 	}
@@ -250,7 +250,7 @@ func TestTracker_declaredErrorWantsNoRetry(t *testing.T) {
 	t.Parallel()
 	tracker := new(Tracker)
 	tracker.readRetryHint(&worker.Frame{Code: worker.CodeExpected})
-	if noRetry, _ := tracker.Hint(); !noRetry {
+	if !tracker.Facts().NoRetry {
 		t.Error("it may be retried")
 	}
 }

@@ -58,6 +58,7 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 		policy.Timeout = cmp.Or(t.timeout, policy.Timeout)
 	}
 	spec.Timeout = cmp.Or(spec.Timeout, policy.Timeout)
+	r.timeLimit = timeoutOf(spec)
 	r.deployWait = cmp.Or(spec.DeployWait, policy.DeployWait)
 	// Under applies the client's retry options over those of the endpoint.
 	r.refusesInput = r.retries() > 0 && policy.Under(spec.Plan()).RetryOn&queue.OnLost != 0 && !spec.NoInput
@@ -87,18 +88,6 @@ var errInputWithRetry = fmt.Errorf("%w: a run that is retried after a loss takes
 
 // mayRetry reports whether only the dispatcher can tell if the end of r is final.
 func (r *run) mayRetry() bool { return r.decided != nil }
-
-// forbidsRetry reports whether no attempt may follow that of r, which has ended with err. The manager's lock is held.
-func (r *run) forbidsRetry(err error) bool {
-	// noRetry is set after a bad request or at the job's own wish, and isCanceled after a deliberate cancel.
-	if r.noRetry || r.isCanceled {
-		return true
-	}
-	if r.mayRetry() && r.hadInput.Load() { // Input is not kept, so the next attempt would lack it.
-		return true
-	}
-	return errors.Is(err, errAbandoned) // The work may still be running.
-}
 
 // cancelForGood cancels r and forbids a retry, unlike a timeout or the stop of the node. If the attempt just ended and
 // the dispatcher has yet to decide about a retry, that end is marked as final. m.mu is held.

@@ -28,12 +28,15 @@
 //	R18 A node prefetches only while runs are short and succeed. A prefetched run waits
 //	    its turn for a worker. It returns to the queue after a recall, a drain or half
 //	    a second, and never begins after a cancel.
+//	R19 Workers and their nodes only report facts. One function decides from them how an
+//	    attempt has ended, who has canceled it, and whether a retry may follow.
 //
 // # Inside
 //
 // The [Manager] owns the runs. state.go has their states and transitions. start.go admits a run, work.go calls its
-// actor, cancel.go cancels it, end.go ends it, and report.go tells the registrars. Each running run has one goroutine,
-// for which [Manager.Wait] waits. attempt.go has what retries need, and enforce.go gives deadlines to the pools.
+// actor, cancel.go cancels it, end.go ends it, and report.go tells the registrars. Only [decideOutcome] says how an
+// attempt has ended, from what facts.go collects. Each running run has one goroutine, for which [Manager.Wait] waits.
+// attempt.go has what retries need, and enforce.go gives deadlines to the pools.
 // attach.go serves readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
 // goactor.go does the runs of Go endpoints, each in a slot (slot.go) that the actor's node grants.
 // entity.go finds or starts the entity of a queued run. mismatch.go returns a run that needs other code.

@@ -12,74 +12,66 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// finish records that the work of r has ended with end or err. isRefused says that the actor has done nothing. If the
-// run is then over, finish also writes its end to the log file.
+// finish records that the work of r has ended with a. If the run is then over, finish also writes its end to the log
+// file.
 //
 // A start that fails before it has begun normally leaves no record. With an idempotency key it does leave one, unless
 // it was refused: the work may have had effects, so a repeated request must not start it again.
-func (m *Manager) finish(r *run, end runs.End, isRefused bool, err error) {
+func (m *Manager) finish(r *run, a answer) {
+	if a.asksToSnooze() {
+		m.prepareSnooze(r, a)
+	}
 	m.mu.Lock()
 	// The arguments no longer count toward the node's memory limit.
 	m.argBytes -= r.argSize
-	e := workEnded
-	// Only its cancel keeps such a run from returning to the queue, so that is its outcome.
-	if isRefused && r.isCanceled && isTemporaryRefusal(err) {
-		err = cmp.Or(context.Cause(r.ctx), err)
-	}
-	// After a temporary refusal the run may be tried elsewhere, unless it was canceled meanwhile.
-	if isRefused && r.ctx.Err() == nil && isTemporaryRefusal(err) {
-		e = workRefused
-	} else if r.state == starting && !isRefused && r.record.Key != (journal.Hash{}) {
+	o := m.outcomeOf(r, a)
+	e := o.event
+	if r.state == starting && !a.isRefusal() && r.record.Key != (journal.Hash{}) {
 		e = keyUsed
 		// The run never began, so its record gets the present as its start time (Since).
-		r.err, r.Run.Since = err, time.Now().UTC()
-	}
-	if r.mayGoToOtherCode() {
-		e = mismatched
+		r.err, r.Run.Since = o.cause, time.Now().UTC()
+		o.end.Run.Since = r.Run.Since
 	}
 	if r.transition(e) { // Otherwise the stop of the node has ended the run already.
 		if e == mismatched {
-			m.prepareMismatch(r, err)
+			m.prepareMismatch(r, o.cause)
 		}
-		m.enterFinalState(r, end, err)
+		m.enterFinalState(r, o)
 	}
 	// A run that left no record or went back to the queue is not over, and has no end to log.
 	isOver := r.state == over
-	// Save the result for the log file, because the end that r keeps lacks it.
-	result := end.Result
 	// While a retry is undecided, r.End still shows the run as open, and r.undecidedEnd has the real end.
-	end = *cmp.Or(r.undecidedEnd, &r.End)
+	end := *cmp.Or(r.undecidedEnd, &r.End)
 	info := end.Run
 	m.mu.Unlock()
 	if !isOver {
 		return
 	}
-	m.logs.writeEnd(r, end, result)
+	m.logs.writeEnd(r, end, o.end.Result) // The end that r keeps lacks the result.
 	if info.Begun.IsZero() {
 		r.assignment.traceWait(info.Ended)
 	}
-	outcome := info.Verdict()
-	if info.Reason == queue.SnoozeFailure {
-		outcome = "snoozed"
+	verdict := info.Verdict()
+	if o.isSnooze() {
+		verdict = "snoozed"
 	}
 	// Log: A [run](queue.md) is over, or one of its attempts. `attempt` counts from 1, `outcome` says how the
 	// attempt ended, and `prefetched` says whether the node took the run before it had a worker.
 	m.log.InfoContext(r.ctx, "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
-		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", outcome),
+		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", verdict),
 		slog.Bool("prefetched", r.assignment != nil && r.assignment.isPrefetched), slog.Int("attempt", max(info.Attempt, 1)))
 }
 
 // enterFinalState does what the new state of r requires. A run that never began is either dropped, which leaves no
 // trace but the error for its client, or returned to the queue. Any other run gets its outcome. m.mu is held.
-func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
+func (m *Manager) enterFinalState(r *run, o outcome) {
 	switch r.state {
 	case dropped:
-		r.err = err
+		r.err = o.cause
 		// Remove the run from the node's file of begun runs, and stop renewing its lease.
 		m.outbox.withdraw(r.id)
 		m.forget(r)
@@ -93,20 +85,8 @@ func (m *Manager) enterFinalState(r *run, end runs.End, err error) {
 			close(r.decided)
 		}
 	default:
-		// An invalid or forbidden request would fail again, so it is not retried.
-		r.noRetry = r.noRetry || isBadRequest(err, r.Run.Actor)
-		m.conclude(r, end, m.cancelOverSnooze(r, err))
+		m.conclude(r, o)
 	}
-}
-
-// isBadRequest reports whether err says that the request to actor was invalid or not allowed, so that a retry would
-// fail, too.
-func isBadRequest(err error, actor identity.ActorID) bool {
-	if err == nil {
-		return false
-	}
-	code := job.CodeOf(err, actor)
-	return code == job.CodeBadRequest || code == job.CodeArgument || code == job.CodeNotAllowed
 }
 
 // leaveNode tells the readers of r that it waits in the queue again. The manager's lock is held.
@@ -116,29 +96,15 @@ func (r *run) leaveNode() {
 	r.wakeReaders()
 }
 
-// conclude sets the outcome of r from end and err, and reports it to the registrars. A run counts as drained if only
-// the stop of this node canceled it. If a retry may follow, readers still see the run as open until the dispatcher
-// decides. Otherwise the end is published at once. m.mu is held.
-func (m *Manager) conclude(r *run, end runs.End, err error) {
-	open := r.Run
-	end.Run = r.Run
+// conclude gives r the outcome o, and reports it to the registrars. If a retry may follow, readers still see the run as
+// open until the dispatcher decides. Otherwise the end is published at once. m.mu is held.
+func (m *Manager) conclude(r *run, o outcome) {
+	open, end := r.Run, o.end
 	end.Run.Ended = time.Now().UTC()
-	// The wave is the id of the cancel that ended the run, if one did.
-	r.wave = setOutcome(&end, err)
-	if c, ok := errors.AsType[*cluster.Canceled](err); ok && c.Wave == r.wave {
-		r.cancelSpan = c.Span
-	}
-	queue.NameCancel(&end.Run, r.canceledBy)
-	// A run counts as replaced by a newer run of its group only if that cancel really ended it.
-	end.Run.Replaced = r.isReplaced && end.Run.State == journal.RunCanceled
-	isStopped := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause)
-	// isCanceled says that a user or a program also canceled the run. Canceller is whose cancel really ended the work.
-	isStopped = isStopped && end.Run.Canceller.Equal(m.node.ID()) || r.isStoppedAtEntity(err)
-	// A Go endpoint may answer the drain of its own node, which need not be this one.
-	hasMoved := errors.Is(err, cluster.ErrMoved) && end.Run.State == journal.RunCanceled && end.Run.Canceller.Node == end.Run.Actor.Node
-	end.Run.Drained = (isStopped || hasMoved) && !r.isCanceled
-	// The report passes noRetry to the dispatcher. A run with attempts left (mayRetry) awaits its decision even so.
-	r.noRetry = r.forbidsRetry(err)
+	r.wave, r.cancelSpan = o.wave, o.cancelSpan
+	// The report passes these to the dispatcher. A run with attempts left (mayRetry) awaits its decision even so.
+	r.noRetry, r.retryIn = o.noRetry, o.retryIn
+	r.isDone = o.isDone
 	r.End = end
 	m.report(r)
 	m.outputs.finish(r.output, end.Result)
@@ -214,12 +180,13 @@ const (
 	gonePause   = 200 * time.Millisecond // How often awaitGone asks a pool of this node.
 )
 
-// awaitGone waits until the work of r is really gone. That is only in question if err says that the call gave up on
+// awaitGone waits until the work of r is really gone. That is only in question if a says that the call gave up on
 // slow work or lost its link. The end of r may let another run or attempt begin, which must not overlap with this work.
 //
-// It returns the error to record. If a local pool ended the work after all, the cause of the run's cancel replaces err.
-func (m *Manager) awaitGone(r *run, err error) error {
-	if !errors.As(err, new(*cluster.TooSlow)) && !errors.As(err, new(*cluster.LinkLost)) {
+// It returns the error to record. If a local pool ended the work after all, the cause of the run's cancel replaces a.err.
+func (m *Manager) awaitGone(r *run, a *answer) error {
+	err := a.err
+	if err == nil || !a.isLost() && a.abandoned(m.snapshot(r).Actor) == nil {
 		return err
 	}
 	// The actor is not a local pool, so only its own node can confirm the end.

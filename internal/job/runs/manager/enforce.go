@@ -2,7 +2,6 @@ package manager
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -115,13 +114,15 @@ func checkLimits(local enforcer, inGo *goworker.Endpoint, s *runs.StartRequest, 
 	return nil
 }
 
-// unguard removes the deadlines of r from its pool, after the work ended with err. If the work failed after its timeout
-// or lease ran out, unguard returns that as the cause. Otherwise it returns err, so a success stays a success. A lease
-// is how long a run may work without contact to the registrars.
-func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
+// unguard removes the deadlines of r from its pool, after the work has ended. It adds to a whether the timeout or the lease
+// has run out. A lease is how long a run may work without contact to the registrars.
+func (m *Manager) unguard(r *run, spec *job.Spec, a *answer) {
+	if deadline, ok := r.ctx.Deadline(); ok {
+		a.isOverdue = !time.Now().Before(deadline)
+	}
 	// Only a run whose pool enforces its deadlines has a guard.
 	if r.guard == nil {
-		return err
+		return
 	}
 	defer r.guard.Close()
 	// passed says which deadline passed, or is nil.
@@ -131,16 +132,12 @@ func (m *Manager) unguard(r *run, spec *job.Spec, err error) error {
 	// The lease has no more work to kill. It is still renewed, so that the run does not count as lost before its end is
 	// stored.
 	m.leases.endWork(r.id)
-	// The worker may notice the timeout before the guard does.
-	isLate := r.inGo == nil && m.now() >= r.timeout
-	if passed == nil && errors.Is(err, context.DeadlineExceeded) && isLate {
-		passed = pool.ErrTimedOut
+	if r.inGo == nil {
+		a.isOverdue = m.now() >= r.timeout
 	}
-	if err == nil || passed == nil {
-		return err
+	if passed != nil {
+		a.expired = causeOf(passed, &r.Run, spec)
 	}
-	// After an earlier cancel, the deadline has ended only the clean-up.
-	return cmp.Or(context.Cause(r.ctx), causeOf(passed, &r.Run, spec))
 }
 
 // causeOf returns the cause with which to cancel run. passed is the pool's error, which says what ran out: the timeout,

@@ -9,13 +9,11 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	leases "github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
 // This file does the queued runs of entities. The dispatcher offers them to the hosts of their kind. The manager that
@@ -40,12 +38,12 @@ func (r *reserver) isForEntities() bool { return leases.IsEntity(r.key.Actor) }
 func (a *assignment) isForEntity() bool { return a != nil && a.entity != "" }
 
 // workAtEntity is [Manager.work] for a queued run of an entity.
-func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
+func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (a answer) {
 	waiting, stop := m.limitWait(r)
 	defer stop()
 	p, endpoint, err := m.awaitEntity(waiting, r, spec)
 	if err != nil {
-		return end, errors.Is(err, errNoEntity), err
+		return answer{err: err, looksRefused: errors.Is(err, errNoEntity)}
 	}
 	var s *slot
 	if endpoint != nil {
@@ -63,14 +61,15 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (end r
 	}
 	m.mu.Unlock()
 	if endpoint != nil {
-		end, isRefused, err = m.workInSlot(r, p, spec)
+		a = m.workInSlot(r, p, spec)
 	} else { // Nothing reports the begin of a function, so the run counts as queued for as long as it could be refused.
 		defer time.AfterFunc(timeoutOf(spec), func() { r.stop(timeoutCause(spec)) }).Stop()
 		m.noteTaken(r)
-		end, isRefused, err = m.work(r, p, spec)
+		a = m.work(r, p, spec)
 	}
 	// No other actor could take the run, so a missing endpoint fails the attempt.
-	return end, isRefused && !errors.Is(err, cluster.ErrNoEndpoint), err
+	a.looksRefused = a.looksRefused && !errors.Is(a.err, cluster.ErrNoEndpoint)
+	return a
 }
 
 // limitWait returns a ctx that is done when r should return to the queue, unless it has begun.
@@ -138,16 +137,6 @@ func (m *Manager) keyedPool(t *assignment) *queue.Pool {
 		return nil
 	}
 	return m.declarer.find(t.reserver.key.Actor)
-}
-
-// isStoppedAtEntity reports whether only the node of its entity has canceled r with err, as it does when it stops or has
-// lost the name. The manager's lock is held.
-func (r *run) isStoppedAtEntity(err error) bool {
-	c, isCancel := fault.Cancellation(err)
-	if !isCancel || !r.assignment.isForEntity() || r.ctx.Err() != nil {
-		return false
-	}
-	return c.Origin().Canceller.UUID == r.Run.Actor.Node.UUID
 }
 
 // mayStartLater reports whether the search for an entity has failed with err for a reason that is neither in the code of

@@ -3,7 +3,6 @@ package manager
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -85,7 +84,7 @@ func (m *Manager) slotFor(r *run, p *cluster.Portal, endpoint string) *slot {
 }
 
 // workInSlot is [Manager.work] for the endpoint of a Go actor. It waits for a slot, and follows the handler through it.
-func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
+func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	s := m.slotFor(r, p, spec.Wanted())
 	defer s.close()
 	if g, ok := r.guard.(*goGuard); ok {
@@ -106,28 +105,22 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end run
 		}
 	})
 	if err := s.await(r.ctx, func(now goworker.Report) bool { return now.IsGranted && now.IsBound }); err != nil {
-		return end, true, err
+		return refused(err)
 	}
-	end, isRefused, err = m.work(r, p, spec)
+	a := m.work(r, p, spec)
 	stop()
 	// The end of the call may have overtaken the last report. The wait also ends with the link to the actor's node.
 	s.close()
-	_ = s.await(m.left, func(now goworker.Report) bool { return now.HasEnded }) // Without an end, there is no hint.
+	_ = s.await(m.left, func(now goworker.Report) bool { return now.HasEnded }) // Without an end, there are no facts.
 	last := s.latest()
-	if last.IsLate && errors.Is(err, context.DeadlineExceeded) {
-		err = timeoutError(timeoutOf(spec))
-	}
-	// A handler that says how its run is retried has failed, even if it wraps an error that would refuse the run.
-	isRefused = isRefused && !last.NoRetry && last.RetryIn == 0
+	a.Facts = last.Facts()
 	// A task that fails before it reports its start fails the request that waits for that. A queued run has none.
 	needsStart := r.inGo.IsTask && r.assignment == nil
-	if last.HasBegun && !isRefused && !needsStart {
+	if last.HasBegun && !a.isRefusal() && !needsStart {
 		m.begin(r)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r.noRetry, r.retryIn = last.NoRetry, max(0, last.RetryIn)
-	r.isMismatch = last.IsMismatch && !last.NoRetry
 	// The report of the begin may have been slower than that of the end.
 	if begun := time.Now().Add(-last.Took).UTC(); begun.Before(r.Run.Begun) && !r.state.isFinal() {
 		r.Run.Begun = begun
@@ -135,7 +128,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) (end run
 			r.Run.Since = begun
 		}
 	}
-	return end, isRefused, err
+	return a
 }
 
 // goAttempt returns what the handler learns about r.

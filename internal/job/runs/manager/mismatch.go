@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -55,17 +54,6 @@ func (r *reserver) reportCode() {
 func (r *run) mayMove() bool {
 	t := r.assignment
 	return t != nil && t.mayMismatch && !t.isForEntity()
-}
-
-// mayGoToOtherCode reports whether r returns to the queue after its work. Input is not stored, and a value shows that a
-// handler has worked after all. The manager's lock is held.
-func (r *run) mayGoToOtherCode() bool {
-	if !r.isMismatch || !r.mayMove() {
-		return false
-	}
-	hasWorked := r.hadInput.Load() || r.output.last > runs.FramesBefore(&r.Run)
-	// r.noRetry does not count, because a pool sets it for every wrong argument.
-	return !hasWorked && r.ctx.Err() == nil
 }
 
 // prepareMismatch makes r a queued run again, and describes its mismatch err for the dispatcher. m.mu is held.

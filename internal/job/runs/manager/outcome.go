@@ -1,16 +1,25 @@
 package manager
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
+
+// This file decides how an attempt has ended, for every kind of worker. It does no I/O, reads no clock and takes no
+// lock. facts.go collects what it needs, and docs/guarantees.md states its rules for users.
 
 // How many bytes are kept of the text of an error, and of its stack trace.
 const (
@@ -19,46 +28,222 @@ const (
 	maxStack = 32 << 10
 )
 
-// setOutcome fills in the outcome of work that has ended with err. It returns the id of its cancel, if any. e.Exit is
-// nil unless the work was a program that exited.
-func setOutcome(e *runs.End, err error) (wave identity.UUID) {
-	r := &e.Run
-	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
-	_, isLost := errors.AsType[*cluster.LinkLost](err)
-	_, isLate := errors.AsType[timeoutError](err)
-	if e.Exit != nil {
-		r.Exit = new(int(e.Exit.Status))
+// doneText begins the reason of a run whose work has succeeded, and that has failed all the same.
+const doneText = "its work was done, but the run failed afterwards: "
+
+// An outcome says how an attempt has ended.
+type outcome struct {
+	event event // One of workEnded, workRefused and mismatched.
+	cause error // What has ended the attempt. It is nil after a result or an exit status.
+
+	end        runs.End
+	wave       identity.UUID // Of the cancel that has ended the attempt, if one has.
+	cancelSpan [25]byte      // The latest span of that cancel.
+	isDone     bool          // Its work was done, and something has failed after that.
+
+	// Unless noRetry is set, the dispatcher retries the run if its options cover the end, or retryIn is set.
+	noRetry bool
+	retryIn time.Duration
+}
+
+// decideOutcome returns how the attempt with these facts has ended, who has canceled it, and whether a retry may follow.
+func decideOutcome(f *facts) outcome {
+	o := outcome{event: workEnded, cause: f.cause(), end: f.end}
+	o.end.Run = f.run
+	switch {
+	case f.IsMismatch && f.mayMove && f.stop == nil:
+		o.event = mismatched
+	case f.isRefusal() && f.stop == nil && isTemporaryRefusal(o.cause):
+		o.event = workRefused
 	}
-	switch c, _ := fault.Cancellation(err); {
-	case err == nil && e.Exit != nil && e.Exit.Status != 0:
-		r.State, r.Reason = journal.RunFailed, fmt.Sprintf("exit status %d", e.Exit.Status)
-	case err == nil && e.Exit != nil: // The program has succeeded, possibly with a warning.
-		r.State, r.Reason = journal.RunOK, e.Exit.Warning()
-	case err == nil:
+	// Once a stop has reached the handler, its error is that stop, whatever wish the error carries.
+	if f.HasFailed || f.Stop == nil && !f.IsLate {
+		o.noRetry, o.retryIn = f.NoRetry, f.RetryIn
+	}
+	if f.asksToSnooze() {
+		o.takeSnooze(f)
+	}
+	hasSucceeded := f.IsDone || f.hasResult && !f.IsLate
+	o.isDone = hasSucceeded && o.cause != nil && !f.asksToSnooze()
+	// Whoever has canceled the run expects that state, and no retry follows in any case.
+	if o.isDone && !f.isCanceled {
+		o.describeDone(f)
+	} else {
+		o.describe(f)
+	}
+	o.noRetry = o.noRetry || o.isDone || f.forbidsRetry(o.cause)
+	return o
+}
+
+// isSnooze reports whether the run is to wait again, because its job has asked for that.
+func (o *outcome) isSnooze() bool { return errors.Is(o.cause, errSnoozed) }
+
+// cause returns the error that has ended the attempt, or nil if that has a result or an exit status.
+func (f *facts) cause() error {
+	switch {
+	// A handler that returns no error after its timeout may have stopped early.
+	case f.err == nil && !f.IsLate:
+		return nil
+	// After an earlier cancel, the deadline has ended only the clean-up.
+	case f.expired != nil:
+		return cmp.Or(f.stop, f.expired)
+	// Another actor may do the work, unless the run was canceled meanwhile.
+	case f.isRefusal() && !f.isCanceled:
+		return f.err
+	case f.HasFailed && f.ownError() != nil:
+		return f.sent
+	// Nobody has seen the work end.
+	case f.isLost(), errors.Is(f.err, errAbandoned):
+		return f.err
+	}
+	return cmp.Or(f.firstStop(), f.err)
+}
+
+// firstStop returns the cancel, the timeout or the end of a lease that has reached the attempt first, or nil.
+func (f *facts) firstStop() error {
+	// The work keeps only its first cancel. One in the name of the run is the manager's own, and f.stop has its cause.
+	seen := []error{f.err, f.Stop}
+	if f.abandoned(f.run.Actor) != nil && f.ownError() != nil {
+		seen = append(seen, f.ownError().Members...)
+	}
+	for _, err := range seen {
+		if c, _ := fault.Cancellation(err); c != nil && c.Canceller.UUID != f.run.ID {
+			return err
+		}
+	}
+	if f.stop != nil {
+		return f.stop
+	}
+	// The actor may notice the timeout before the manager does.
+	if f.IsLate || f.isOverdue && errors.Is(f.err, context.DeadlineExceeded) {
+		return timeoutError(f.timeout)
+	}
+	return nil
+}
+
+// forbidsRetry reports whether no attempt may follow one that cause has ended.
+func (f *facts) forbidsRetry(cause error) bool {
+	switch {
+	case f.isCanceled:
+		return true
+	case f.mayRetry && f.hadInput: // Input is not kept, so the next attempt would lack it.
+		return true
+	case errors.Is(cause, errAbandoned): // The work may still be running.
+		return true
+	case cause == nil:
+		return false
+	}
+	// An invalid or forbidden request would fail again. But a handler may get such errors from its own calls.
+	code := job.CodeOf(cause, f.run.Actor)
+	isRejected := code == job.CodeArgument || code == job.CodeNotAllowed
+	return code == job.CodeBadRequest || isRejected && !f.HasFailed
+}
+
+// takeSnooze changes the cause to errSnoozed, or to why the run cannot snooze. A stop wins over that, except for the stop
+// of the node, after which the run is to wait again anyway.
+func (o *outcome) takeSnooze(f *facts) {
+	isStopped := f.stop != nil && !f.isNodeStop
+	switch {
+	case isStopped, f.isCanceled, f.expired != nil:
+		o.cause, o.retryIn = cmp.Or(f.stop, o.cause), 0
+		return
+	case !f.isQueued:
+		o.cause = &attempt.Snooze{Delay: f.RetryIn}
+	case f.hadInput:
+		o.cause = errSnoozeInput
+	case f.run.Attempt >= queue.MaxAttempts:
+		o.cause = errSnoozeTooMany
+	default:
+		o.cause, o.retryIn = errSnoozed, f.RetryIn
+	}
+	o.noRetry = !o.isSnooze()
+}
+
+// describe sets the state, the reason and the canceller.
+func (o *outcome) describe(f *facts) {
+	r, exit := &o.end.Run, o.end.Exit
+	if exit != nil {
+		r.Exit = new(int(exit.Status))
+	}
+	remote, isRemote := errors.AsType[*cluster.RemoteError](o.cause)
+	switch c, _ := fault.Cancellation(o.cause); {
+	case o.cause == nil && exit != nil && exit.Status != 0:
+		r.State, r.Reason = journal.RunFailed, fmt.Sprintf("exit status %d", exit.Status)
+	case o.cause == nil && exit != nil: // The program has succeeded, possibly with a warning.
+		r.State, r.Reason = journal.RunOK, exit.Warning()
+	case o.cause == nil:
 		r.State = journal.RunOK
 	// The run went too long without contact to the registrars, or the node stopped without seeing the work end.
-	case errors.As(err, new(*leaseError)), errors.Is(err, errAbandoned):
-		r.State, r.Reason = journal.RunLost, err.Error()
-	case isLate:
-		// This comes before the cancel, because a timeout also cancels the work.
-		r.State, r.Reason = journal.RunDeadline, err.Error()
+	case errors.As(o.cause, new(*leaseError)), errors.Is(o.cause, errAbandoned):
+		r.State, r.Reason = journal.RunLost, o.cause.Error()
+	case errors.As(o.cause, new(timeoutError)): // This comes before the cancel, because a timeout also cancels the work.
+		r.State, r.Reason = journal.RunDeadline, o.cause.Error()
+		o.addDetail(f)
 	case c != nil:
 		first := c.Origin() // Name who began the cancel, not who passed it on.
-		r.State = journal.RunCanceled
+		r.State, r.Reason = journal.RunCanceled, first.Reason()
 		r.Canceller = first.Canceller
-		r.Reason = first.Reason()
-		wave = c.Wave
-	// The actor itself returned the error.
-	case isRemote:
-		r.State, r.Reason = journal.RunFailed, err.Error()
-		e.Source = remote.Source.String()
-		e.ErrorType = remote.Type
-		e.Stack = job.CutMiddle(remote.Stack, maxStack)
-	case isLost:
-		r.State, r.Reason = journal.RunLost, err.Error()
+		r.Drained, r.Replaced = f.isDrain(c), f.isReplaced
+		o.wave, o.cancelSpan = c.Wave, c.Span
+		o.addDetail(f)
+	case isRemote: // The actor itself returned the error.
+		r.State, r.Reason = journal.RunFailed, o.cause.Error()
+		o.describeSource(remote)
+	case errors.As(o.cause, new(*cluster.LinkLost)):
+		r.State, r.Reason = journal.RunLost, o.cause.Error()
 	default:
-		r.State, r.Reason = journal.RunFailed, err.Error()
+		r.State, r.Reason = journal.RunFailed, o.cause.Error()
 	}
 	r.Reason = job.CutMiddle(r.Reason, maxText)
-	return wave
+	queue.NameCancel(r, f.canceledBy)
+}
+
+// describeDone makes the run a failure that says that its work was done.
+func (o *outcome) describeDone(f *facts) {
+	r := &o.end.Run
+	r.State, r.Reason = journal.RunFailed, doneText+o.cause.Error()
+	if own := f.ownError(); own != nil { // Clients expect the source at the start of the reason.
+		done := *own
+		done.Message = doneText + own.Message
+		r.Reason = done.Error()
+		o.describeSource(own)
+	}
+	r.Reason = job.CutMiddle(r.Reason, maxText)
+}
+
+func (o *outcome) describeSource(remote *cluster.RemoteError) {
+	o.end.Source, o.end.ErrorType = remote.Source.String(), remote.Type
+	o.end.Stack = job.CutMiddle(remote.Stack, maxStack)
+}
+
+// addDetail adds what the work has made of the stop that has ended it. The handler's own error goes with the stack trace,
+// which only those who may read the run see.
+func (o *outcome) addDetail(f *facts) {
+	o.end.Result = nil // It may be incomplete.
+	own := f.ownError()
+	switch slow := f.abandoned(f.run.Actor); {
+	case slow != nil:
+		o.end.Run.Reason += "; " + slow.Error()
+	case o.isDone:
+		o.end.Stack = "its work was done before the cancel reached it"
+	case own != nil:
+		o.end.Stack = job.CutMiddle(strings.TrimSpace(own.Type+": "+own.Message+"\n"+own.Stack), maxStack)
+	}
+}
+
+// isDrain reports whether only the stop of a node has canceled the attempt with c.
+func (f *facts) isDrain(c *cluster.Canceled) bool {
+	by, host := c.Origin().Canceller, f.run.Actor.Node
+	switch {
+	case f.isCanceled:
+		return false
+	case f.isNodeStop && by.Equal(f.node):
+		return true
+	// The node of the actor need not be that of the manager.
+	case by.Node == host && errors.Is(c, cluster.ErrMoved):
+		return true
+	}
+	// A program cancels in the name of its node, too. But its node ends an entity also when it has lost the name.
+	isHostsOwn := f.IsClosing || f.isForEntity && f.stop == nil
+	return isHostsOwn && by.UUID == host.UUID
 }

@@ -191,13 +191,13 @@ func (pf *prefetcher) withdraw(r *run) {
 	if why := context.Cause(r.ctx); why != nil {
 		m.working.Go(func() {
 			defer close(r.done)
-			m.finish(r, runs.End{}, true /* nothing ran */, why)
+			m.finish(r, refused(why))
 		})
 		return
 	}
 	m.argBytes -= r.argSize
 	r.transition(workRefused)
-	m.enterFinalState(r, runs.End{}, nil)
+	m.enterFinalState(r, outcome{})
 	r.stop(nil)
 	close(r.done)
 }

@@ -75,19 +75,6 @@ func awaitedBy(a *queue.Assignment, spec *job.Spec) *attempt.Awaited {
 	return work
 }
 
-// untrack closes the tracker of r after its work, and records whether the job forbade a retry or asked for a delay.
-func (m *Manager) untrack(r *run, t *pool.Tracker) {
-	if t == nil {
-		return
-	}
-	noRetry, delay := t.Hint()
-	t.Close()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	r.noRetry, r.retryIn = noRetry, delay
-	r.isMismatch = t.IsMismatch()
-}
-
 // setProgress records the progress of r. Lists show it at once. Readers get only the latest value after a pause, so
 // that frequent updates do not flood them. While the two values differ, a timer is already pending.
 func (m *Manager) setProgress(r *run, latest journal.Progress) {

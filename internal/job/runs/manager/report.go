@@ -143,7 +143,11 @@ func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 // it may quote arguments or standard error. A plain exit status reveals neither, and stays.
 func (r *run) publicReason() string {
 	hasOwnText := r.Exit == nil && r.Run.Reason != queue.SnoozeFailure
-	if r.private && r.Run.State == journal.RunFailed && hasOwnText {
+	isHidden := r.private && r.Run.State == journal.RunFailed && hasOwnText
+	switch {
+	case isHidden && r.isDone:
+		return doneText + runs.PrivateReason
+	case isHidden:
 		return runs.PrivateReason
 	}
 	return r.Run.Reason

@@ -49,10 +49,11 @@ type run struct {
 	isRetried    bool          // That end was not final.
 	noRetry      bool          // No attempt may follow.
 	retryIn      time.Duration
+	isDone       bool // It has failed after its work was done.
 	hadInput     atomic.Bool
 	refusesInput bool // It is retried after a loss, which would lose its input.
 
-	isMismatch bool // Its worker says that it does not fit the code, and has not begun.
+	timeLimit  time.Duration // The timeout of the attempt.
 	deployWait time.Duration
 
 	private     bool               // Arguments, result and output stay out of the history.

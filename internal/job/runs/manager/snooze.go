@@ -1,13 +1,10 @@
 package manager
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
@@ -21,34 +18,15 @@ var (
 	errSnoozeTooMany = fmt.Errorf("the job has asked to snooze, but the run has had %d attempts; snooze for longer, or use a schedule", queue.MaxAttempts)
 )
 
-// takeSnooze returns the error with which to end r, whose work has ended with err. For a snooze, that is errSnoozed, or
-// else why r cannot snooze. m.mu is not held.
-func (m *Manager) takeSnooze(r *run, err error) error {
-	if remote, ok := errors.AsType[*cluster.RemoteError](err); !ok || remote.Type != attempt.SnoozedType || r.retryIn == 0 {
-		return err
-	}
+// prepareSnooze expects another attempt of r, if the snooze in a is granted. A cancel may still overrule it. m.mu is not
+// held.
+func (m *Manager) prepareSnooze(r *run, a answer) {
 	m.mu.Lock()
-	refusal := r.refuseSnooze()
-	r.noRetry = refusal != nil
+	o := m.outcomeOf(r, a)
 	m.mu.Unlock()
-	if refusal != nil {
-		return refusal
+	if o.isSnooze() {
+		m.expectAttempt(r)
 	}
-	m.expectAttempt(r)
-	return errSnoozed
-}
-
-// refuseSnooze returns why r cannot snooze, or nil. The manager's lock is held.
-func (r *run) refuseSnooze() error {
-	switch {
-	case r.assignment == nil:
-		return &attempt.Snooze{Delay: r.retryIn}
-	case r.hadInput.Load():
-		return errSnoozeInput
-	case r.Run.Attempt >= queue.MaxAttempts:
-		return errSnoozeTooMany
-	}
-	return nil
 }
 
 // expectAttempt lets the dispatcher decide whether the end of the queued run r is final, even if no retry is left. The
@@ -82,20 +60,6 @@ func (r *run) currentLogID() identity.UUID {
 		return *id
 	}
 	return r.logID
-}
-
-// cancelOverSnooze returns the cancel of r if err is a snooze, and otherwise err. The stop of the node does not count,
-// because the run is to wait again anyway. m.mu is held.
-func (m *Manager) cancelOverSnooze(r *run, err error) error {
-	if !errors.Is(err, errSnoozed) {
-		return err
-	}
-	cause := context.Cause(r.ctx)
-	if cause == nil || errors.Is(cause, m.stopCause) && !r.isCanceled {
-		return err
-	}
-	r.retryIn = 0
-	return cause
 }
 
 // retries returns how many attempts may follow the first after failures. The manager's lock is held.

@@ -169,16 +169,17 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 		} else if r.inGo != nil {
 			work = m.workInSlot
 		}
-		// Portal returns a handle for calling the actor. isRefused says that nothing ran, so a repeat would be safe.
-		end, isRefused, err := work(r, m.node.Portal(s.Actor), &s.Spec)
+		a := work(r, m.node.Portal(s.Actor), &s.Spec)
 		if awaitsWork {
-			err = m.awaitGone(r, err)
+			a.err = m.awaitGone(r, &a)
 		}
-		m.untrack(r, r.tracker)
+		if r.tracker != nil {
+			a.Facts = r.tracker.Facts()
+			r.tracker.Close()
+		}
 		r.closePrinted()
-		// unguard removes the run's deadlines from the pool. If the work failed after one of them, that becomes the
-		// error.
-		m.finish(r, end, isRefused, m.takeSnooze(r, m.unguard(r, &s.Spec, err)))
+		m.unguard(r, &s.Spec, &a)
+		m.finish(r, a)
 	})
 }
 

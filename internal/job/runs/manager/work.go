@@ -3,7 +3,6 @@ package manager
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -69,12 +68,12 @@ type jobClient struct {
 	pool *pool.Pool
 }
 
-// work runs spec on the actor that p calls, and returns the result when the work has ended. It first waits until the
+// work runs spec on the actor that p calls, and returns the answer when the work has ended. It first waits until the
 // run is recorded on disk, so that a crash cannot make it run twice. A function does not report its begin, so a quick
-// one is marked as begun afterwards. isRefused says that nothing ran.
-func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) (end runs.End, isRefused bool, err error) {
+// one is marked as begun afterwards.
+func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	if err := m.outbox.awaitNote(r.ctx); err != nil {
-		return end, true, err
+		return refused(err)
 	}
 	c := jobClient{m, r, m.actors.pool(p.ID().UUID)}
 	f := function{p.ID().UUID, spec.Endpoint}
@@ -107,20 +106,16 @@ func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) (end runs.End,
 	if ended.Err == nil && r.isFunction && c.pool != nil {
 		m.actors.endpoints.addFunction(function{f.actor, ended.Spec.Endpoint})
 	}
-	end = runs.End{Exit: ended.Exit, Stack: ended.Stack}
-	err = ended.Err
+	a := answer{end: runs.End{Exit: ended.Exit, Stack: ended.Stack}, err: ended.Err, sent: ended.Answer, looksRefused: !ended.MayHaveBegun}
 	// A program has an exit status instead of a result.
-	if err == nil && spec.Program == nil {
+	if a.err == nil && spec.Program == nil {
 		var result value.JSON
-		if result, err = ended.JSON(); err == nil {
-			end.Result = result.OrNull()
+		if result, a.err = ended.JSON(); a.err == nil {
+			a.end.Result = result.OrNull()
 		}
+		a.hasResult = true
 	}
-	if deadline, ok := r.ctx.Deadline(); ok && errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(deadline) {
-		// Report the run's own timeout, even if the actor noticed the deadline first.
-		err = timeoutError(timeoutOf(spec))
-	}
-	return end, !ended.MayHaveBegun, err
+	return a
 }
 
 // prepare arranges for the run of a function to be marked as running, because a function does not say when it has
