@@ -46,6 +46,10 @@ var chromium browser.Shared
 var dist = flag.String("dist", "", "`directory` with the files of make dist; only TestDist can run then")
 
 func TestMain(m *testing.M) {
+	if actor := os.Getenv(reactorVar); actor != "" {
+		serveReactor(actor)
+		return
+	}
 	if os.Getenv("TANDEM_WORKER") != "" { // A pool has started this binary.
 		if os.Getenv(appVar) != "" {
 			serveApp()
