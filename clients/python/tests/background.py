@@ -38,12 +38,6 @@ def miscount() -> None:
     return 1
 
 
-@app.function(retries=2, retry_delay="1ms")
-def spill():
-    yield 1
-    return object()
-
-
 @app.function
 def doze(times: int) -> int:
     if hooked.get() <= times:

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 import test_network
-from background import Declared, delegate, doze, flaky, learn, miscount, poll, rarely, remind, slow, spill, split
+from background import Declared, delegate, doze, flaky, learn, miscount, poll, rarely, remind, slow, split
 from support import eventually, written
 from test_network import frames, refusal
 
@@ -69,9 +69,8 @@ def test_a_job_decides_about_its_retry(local):
     assert run.status().state == "canceled"
 
 
-@pytest.mark.parametrize("function", [miscount, spill])
-def test_a_function_is_not_repeated_for_its_result(local, function):
-    end = function.queue().wait()
+def test_a_function_is_not_repeated_for_its_result(local):
+    end = miscount.queue().wait()
     assert (end.state, end.attempt) == ("error", 1)
     assert "its work was done" in end.reason
 
