@@ -23,11 +23,6 @@ var (
 	weekdayUnit = unit{"day of the week", 0, 6, "sunday monday tuesday wednesday thursday friday saturday"}
 )
 
-// units returns the units of six fields.
-func units() []*unit {
-	return []*unit{&secondUnit, &minuteUnit, &hourUnit, &dateUnit, &monthUnit, &weekdayUnit}
-}
-
 // read parses five or six fields in lower case.
 func (f *fields) read(parts []string) error {
 	switch {
@@ -39,7 +34,7 @@ func (f *fields) read(parts []string) error {
 		return fmt.Errorf("it needs 5 fields, or 6 with the seconds first, and has %d", len(parts))
 	}
 	sets := []*set{&f.seconds, &f.minutes, &f.hours, &f.dates, &f.months, &f.weekdays}
-	for i, u := range units() {
+	for i, u := range []*unit{&secondUnit, &minuteUnit, &hourUnit, &dateUnit, &monthUnit, &weekdayUnit} {
 		for item := range strings.FieldsFuncSeq(parts[i], func(r rune) bool { return r == ',' }) {
 			some, err := u.readItem(item)
 			if err != nil {

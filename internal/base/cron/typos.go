@@ -19,13 +19,12 @@ func typoIn(text string) error {
 	if len(parts) != 6 {
 		return nil
 	}
-	for i, u := range units() {
-		if slices.Contains(strings.Split(parts[i], ","), "") {
-			return fmt.Errorf("%s %.30q: the list has an empty item, and of six fields the first has the seconds", u.name, parts[i])
-		}
-		if strings.Contains(parts[i], "?") && u != &dateUnit && u != &weekdayUnit {
-			return fmt.Errorf(`%s %.30q: only a day may be "?", and of six fields the first has the seconds`, u.name, parts[i])
-		}
+	if line := strings.Join(parts, " "); strings.Contains(line, ", ") || strings.Contains(line, " ,") {
+		return errors.New("it has a space next to a comma, and of six fields the first has the seconds")
+	}
+	// The two day fields of a shifted line stand in the places of the hour and the month.
+	if strings.Contains(parts[2]+parts[4], "?") {
+		return errors.New(`the hour and the month cannot be "?", and of six fields the first has the seconds`)
 	}
 	return nil
 }
@@ -37,7 +36,7 @@ func hasWildcardRange(text string) bool {
 // adviceFor says what the author of text, which is refused, has probably meant. It suggests only valid expressions.
 func adviceFor(text string) string {
 	if len(text) <= maxText {
-		for _, guess := range []func([]string) (string, string){withoutStraySpace, withoutYear, withoutCommand} {
+		for _, guess := range []func([]string) (string, string){withoutStraySpace, withComma, withoutZone, withoutYear, withoutCommand} {
 			if meant, advice := guess(strings.Fields(text)); isValid(meant) {
 				return fmt.Sprintf("%s %q", advice, meant)
 			}
@@ -68,15 +67,40 @@ func withoutStraySpace(parts []string) (meant, advice string) {
 	return meant, "a space ends a field, so you probably mean"
 }
 
+// withComma joins the days of the week that end a line, as in "0 9 * * mon fri".
+func withComma(parts []string) (meant, advice string) {
+	for _, n := range []int{4, 5} {
+		if len(parts) > n+1 && !strings.ContainsAny(strings.Join(parts[n:], ""), "*?0123456789") {
+			return strings.Join(parts[:n], " ") + " " + strings.Join(parts[n:], ","), "a list needs commas, so you probably mean"
+		}
+	}
+	return "", ""
+}
+
+// withoutZone removes a prefix like CRON_TZ=Europe/Berlin.
+func withoutZone(parts []string) (meant, advice string) {
+	if len(parts) == 0 {
+		return "", ""
+	}
+	zone, hasZone := strings.CutPrefix(strings.TrimPrefix(parts[0], "CRON_"), "TZ=")
+	if !hasZone {
+		return "", ""
+	}
+	return strings.Join(parts[1:], " "), fmt.Sprintf("set the time zone to %.40q, and write only", zone)
+}
+
 // withoutYear removes the last field of Quartz, which has seven, or of Amazon EventBridge, which has six and no seconds.
 func withoutYear(parts []string) (meant, advice string) {
+	parts = strings.Fields(strings.TrimSuffix(strings.TrimPrefix(strings.Join(parts, " "), "cron("), ")")) // As EventBridge writes it.
 	if len(parts) != 6 && len(parts) != 7 {
 		return "", ""
 	}
 	year, rest := parts[len(parts)-1], slices.Clone(parts[:len(parts)-1])
 	date, weekday := rest[len(rest)-3], &rest[len(rest)-1]
 	isQuartz := date == "?" || *weekday == "?" // Both systems require that.
-	isEveryYear := year == "*" && (isQuartz || len(parts) == 7)
+	// In six fields, a last "*" is more likely a day, unless the field before it looks like one.
+	isYearLast := isQuartz || len(parts) == 7 || *weekday != "*"
+	isEveryYear := year == "*" && isYearLast
 	if !isEveryYear && !years().MatchString(year) {
 		return "", ""
 	}
@@ -100,7 +124,7 @@ func nameQuartzDay(number string) string {
 // withoutCommand removes what follows the times in a line of a crontab.
 func withoutCommand(parts []string) (meant, advice string) {
 	for _, n := range []int{6, 5, 1} {
-		if len(parts) <= n || strings.ContainsAny(parts[n][:1], "0123456789*?,-") {
+		if len(parts) <= n || strings.ContainsAny(parts[n][:1], "0123456789*?,-") || strings.EqualFold(parts[n], "l") {
 			continue
 		}
 		if meant = strings.Join(parts[:n], " "); isValid(meant) {

@@ -36,6 +36,13 @@ func TestCheck_saysWhatWasMeant(t *testing.T) {
 		"0 9 * * 1 2027":               "0 9 * * 1",
 		"0 15 10 ? * 6L *":             "0 15 10 * * friL",
 		"0 15 10 * * ? 2027":           "0 15 10 * * *",
+		"cron(0 12 ? * 2-6 *)":         "0 12 * * mon-fri",
+		"0 9 * * mon-fri *":            "0 9 * * mon-fri",
+		"0 9 * * mon wed fri":          "0 9 * * mon,wed,fri",
+		"CRON_TZ=Asia/Tokyo 0 9 * * *": "0 9 * * *",
+		"0 0 9 * * mon fri":            "0 0 9 * * mon,fri",
+		"TZ=UTC @daily":                "@daily",
+		"0 9 * * mon root":             "0 9 * * mon",
 		"0 9 * * * root":               "0 9 * * *",
 		"0 9 * * * /usr/bin/backup -a": "0 9 * * *",
 		"0 9 * * 1 A=b backup":         "0 9 * * 1",
@@ -52,7 +59,7 @@ func TestCheck_saysWhatWasMeant(t *testing.T) {
 
 func TestCheck_refusesWithoutAGuess(t *testing.T) {
 	t.Parallel()
-	for _, typed := range []string{"0 9, * * * *", ",0 0 9 * * *", "0 0 9,,17 * * *", "0 0 9 * * 1,", "0 ? * * * *", "*- 5 * * * *", "0 0 ? * * ?"} {
+	for _, typed := range []string{"", "0 9, * * * *", "*- 5 * * * *", "0 0 ? * * ?", "0 0 25 * * *", "0 0 12 ? * L", "H 9 * * *", "Mon..Fri *-*-* 09:00"} {
 		if err := Check(typed, "", ""); err == nil || !strings.Contains(err.Error(), "give one like") {
 			t.Errorf("Check(%q) = %v, want an error with examples", typed, err)
 		}
@@ -64,6 +71,7 @@ func TestCheck_acceptsValidLines(t *testing.T) {
 	for _, text := range []string{
 		"*/10 * * * * *", "0 0 12 * * ?", "0 0 12 ? * MON-FRI", "0 0 12 ? * *", "0,30 0 9,17 1,L * 5L,1#2", "0 9 * * * *", "0 0 22-2 * * fri-mon",
 		" 0  9,17\t* * *\n", "5/15 * ? * *", "0 ? * ? *", "0 9,17, * * *", "0 9,,17 * * *", "@every 90s",
+		",0 0 9 * * *", "0 0 9,,17 * * *", "0 0 9 * * 1,", "? ? 9 * * *", // These are sloppy, but no field has shifted.
 	} {
 		if err := Check(text, "", ""); err != nil {
 			t.Error(err)
