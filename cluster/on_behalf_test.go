@@ -130,6 +130,28 @@ func waysToCancel() map[string]func(ctx context.Context, x *toiler) error {
 		"ctx of a nursery that starts": inScope(func(ctx context.Context, x *toiler, nursery *cluster.Nursery) (*cluster.Portal, error) {
 			return nursery.Start(ctx, "started", x.kind(), cluster.Place{})
 		}),
+		"ctx of a nursery that starts on a named node": inScope(func(ctx context.Context, x *toiler, nursery *cluster.Nursery) (*cluster.Portal, error) {
+			return nursery.Start(ctx, "started", x.kind(), cluster.Place{Node: x.host.ID().Node.Name})
+		}),
+		"Nursery.Cancel": func(ctx context.Context, x *toiler) error {
+			return x.web.Nursery(ctx, func(ctx context.Context, nursery *cluster.Nursery) error {
+				x.call(ctx, x.actor())
+				nursery.Cancel(errPressed)
+				return nil
+			})
+		},
+		"ctx of a stream": func(ctx context.Context, x *toiler) error {
+			ctx, cancel := context.WithCancelCause(ctx)
+			defer cancel(nil)
+			_, err := toilOpen.Open(ctx, x.actor(), 0, func(context.Context, *cluster.Parent[int, int, int], int) error {
+				cancel(errPressed)
+				return nil
+			})
+			if errors.Is(err, errPressed) {
+				return nil
+			}
+			return err
+		},
 		"an actor of the canceller's nursery": func(ctx context.Context, x *toiler) error {
 			return x.web.Nursery(x.ctx(), func(scope context.Context, nursery *cluster.Nursery) error {
 				p, err := nursery.Spawn(scope, "toiler", toil.Serve(x.work))
@@ -193,6 +215,9 @@ func wantCanceller(r *reporter, cause error, spans *tracetest.InMemoryExporter) 
 		if x.Origin.String() != want {
 			return fmt.Errorf("the history has the canceller %v", x.Origin)
 		}
+		if len(x.Path) == 0 || slices.ContainsFunc(x.Path, func(s journal.Step) bool { return s.By.String() != want }) {
+			return errors.New("the steps of the cancel do not begin at the user")
+		}
 		return nil
 	})
 	r.eventually(func() error {
@@ -249,5 +274,33 @@ func TestOnBehalfOf_staysWithTheCodeOfThatUser(t *testing.T) {
 			return use(ctx, 0)
 		}}
 		w.wantNil(shared.Use(vera, 0, func(context.Context, int, bool) error { return nil }))
+	})
+}
+
+// An overrun and the close of a node interrupt the opener, which then sends the cancel with its own ctx.
+func TestOnBehalfOf_blamesNoUserForAnInterruptedStream(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		told := make(chan error, 1)
+		p := w.spawn(w.node("web"), "flood", toilOpen.Serve(func(ctx context.Context, c *cluster.Child[int, int, int], _ int) (int, error) {
+			err := c.Started(ctx, 0)
+			for i := 0; i < 3 && err == nil; i++ {
+				err = c.Send(ctx, i)
+			}
+			<-ctx.Done()
+			told <- context.Cause(ctx)
+			return 0, context.Cause(ctx)
+		}))
+		vera := cluster.OnBehalfOf(w.ctx(), "vera")
+		_, err := toilOpen.Open(vera, p.WithBuffer(cluster.Buffer{Size: 1}), 0, func(ctx context.Context, _ *cluster.Parent[int, int, int], _ int) error {
+			<-ctx.Done()
+			return context.Cause(ctx)
+		})
+		if !errors.As(err, new(*cluster.Overrun)) {
+			t.Fatalf("Open returns %v, want an overrun", err)
+		}
+		if c, ok := errors.AsType[*cluster.Canceled](within(w, "the work is told", told)); !ok || c.Canceller.Name != "web" {
+			t.Errorf("the work was %v, want the canceller web", c)
+		}
 	})
 }

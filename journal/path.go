@@ -101,7 +101,11 @@ func (g *cancelGraph) edgeFor(by, to identity.ActorID, e *Event) *edgeInfo {
 			g.byNode[to.Node] = r
 		}
 	}
-	if e.Canceller.Equal(by) && !e.Origin.IsZero() && !e.Origin.Equal(by) {
+	if !e.Canceller.Equal(by) {
+		return r
+	}
+	r.step.By = e.Canceller // Unlike by, it has the name of the user for whom it acts.
+	if !e.Origin.IsZero() && !e.Origin.Equal(by) {
 		r.origin = e.Origin
 	}
 	return r
