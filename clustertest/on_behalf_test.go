@@ -23,3 +23,28 @@ func TestOnBehalfOf_aHandlerCancelsForTheOwnerOfItsRun(t *testing.T) {
 		}
 	})
 }
+
+func TestOnBehalfOf_aSharedResourceQueuesForTheUserOfItsRun(t *testing.T) {
+	inShop(t, func(s *shop) {
+		const inner = cluster.Func[int, int]("inner")
+		by := make(chan string, 1)
+		shared := cluster.Shared[int, int]{Open: func(ctx context.Context, _ int, use func(context.Context, int) error) error {
+			_, err := inner.Queue(ctx, s.back.Named("shop"), 0, cluster.RunOptions{})
+			return errors.Join(err, use(ctx, 0))
+		}}
+		tell := inner.Serve(func(ctx context.Context, _ int) (int, error) {
+			state, _ := cluster.Current(ctx)
+			by <- state.Peer.Name
+			return 0, nil
+		})
+		s.spawn(s.back, tell, grind.Serve(func(ctx context.Context, _ int) (int, error) {
+			return 0, shared.Use(ctx, 0, func(context.Context, int, bool) error { return nil })
+		}))
+		run, err := grind.Queue(cluster.OnBehalfOf(s.Context(), "omar"), s.front.Named("shop"), 0, cluster.RunOptions{})
+		s.must(err)
+		s.wantResult(0, run)
+		if got := <-by; got != "go/omar" {
+			s.Errorf("the run was queued by %q, want go/omar", got)
+		}
+	})
+}

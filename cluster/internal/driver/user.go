@@ -11,8 +11,9 @@ import (
 // UserKey is the ctx key for the name of the user on whose behalf the code acts, as a string. An empty one is nobody.
 type UserKey struct{}
 
-// WithoutUser returns a ctx for work that no single user has asked for.
-func WithoutUser(ctx context.Context) context.Context { return context.WithValue(ctx, UserKey{}, "") }
+// WithoutUser returns a ctx that names no user, for work that no single user has asked for. Unlike an empty name, that
+// does not replace the user of the run in which the code works.
+func WithoutUser(ctx context.Context) context.Context { return context.WithValue(ctx, UserKey{}, nil) }
 
 // Canceller returns who asks for a cancel that the actor me makes in ctx. If ctx acts for a user, the name is OWNER/USER,
 // as for the cancel of a run. The UUID stays that of me, by which openers and nurseries know their own cancels.
