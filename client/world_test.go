@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/server"
@@ -72,13 +73,16 @@ func equal[T comparable](t *testing.T, got, want T) {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	room := cluster.Kind{Name: "room", Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
-		return []cluster.Endpoint{keyOf.Serve(func(ctx context.Context, _ cluster.None) (string, error) { return cluster.Key(ctx), nil })}, nil
+	w := &world{dir: t.TempDir()}
+	allow := func(identity.ActorID) bool { return true }
+	room := cluster.Kind{Name: "room", Allow: allow, Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
+		key := keyOf.Serve(func(ctx context.Context, _ cluster.None) (string, error) { return cluster.Key(ctx), nil })
+		return append(w.endpoints(), key), nil
 	}}
 	shell := must(pool.Start(t.Context(), pool.Config{Command: []string{"sh", "-c"}, Protocol: pool.Lines, Workers: 4}, nil))(t)
 	t.Cleanup(func() { wantIs(t, shell.Close(context.Background()), nil) })
-	cfg := server.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Node: cluster.Config{Kinds: []cluster.Kind{room}, MaxMessage: 2 << 20}}
-	w := &world{Server: must(server.Start(testkit.Soon(t), cfg))(t), dir: cfg.Dir}
+	cfg := server.Config{Dir: w.dir, Listen: "127.0.0.1:0", Node: cluster.Config{Kinds: []cluster.Kind{room}, MaxMessage: 2 << 20}}
+	w.Server = must(server.Start(testkit.Soon(t), cfg))(t)
 	t.Cleanup(func() { wantIs(t, w.Close(), nil) })
 	must(w.Node().Spawn(t.Context(), "jobs", w.endpoints()...))(t)
 	must(w.Node().Spawn(t.Context(), "sh", shell.Endpoints()...))(t)
