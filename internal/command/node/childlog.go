@@ -38,6 +38,7 @@ type record struct {
 	Pool, Line                                           string // the pool of a worker, and a line of its output
 	// what takes too long to end, and the file with its stacks
 	Of, Stacks string
+	Schedule   string
 	Text       string // a message of the broker
 }
 
@@ -54,7 +55,7 @@ func (c *childLog) Write(line []byte) (int, error) {
 		c.out.reloadFailure(c.name, r.Reason, r.Error)
 		return len(line), nil
 	}
-	for _, field := range []*string{&r.Actor, &r.Endpoint, &r.Canceller, &r.Reason, &r.Peer, &r.Why, &r.Error, &r.Pool, &r.Of, &r.Text} {
+	for _, field := range []*string{&r.Actor, &r.Endpoint, &r.Canceller, &r.Reason, &r.Peer, &r.Why, &r.Error, &r.Pool, &r.Of, &r.Schedule, &r.Text} {
 		*field = shownText(*field)
 	}
 	r.Actor, r.Pool = shownName(r.Actor), shownName(r.Pool)
@@ -121,7 +122,7 @@ func answerWith[T any](answer func([]byte) error) func(T) error {
 // String returns the record as one line for people.
 func (r record) String() string {
 	text := r.Msg
-	who := cmp.Or(r.Actor, r.Pool, r.Of) // The name of a key's actor includes its pool.
+	who := cmp.Or(r.Actor, r.Pool, r.Of, r.Schedule) // The name of a key's actor includes its pool.
 	if who == "" {
 		who, r.Peer = r.Peer, ""
 	}

@@ -20,6 +20,7 @@ func TestChildLog_printsWhatPeopleWantToKnow(t *testing.T) {
 		`{"level":"INFO","msg":"` + poolset.MsgLoading + `","pool":"images"}`:                                  "workers are loading  images",
 		`{"level":"INFO","msg":"worker stopped","pool":"images","reason":"a job was killed"}`:                  "worker stopped  images: a job was killed",
 		`{"level":"WARN","msg":"worker failed","pool":"s","actor":"entity:s:k","error":"signal: killed"}`:      "worker failed  entity:s:k: signal: killed",
+		`{"level":"WARN","msg":"schedule has a typo","schedule":"shop/digest","reason":"c"}`:                   "schedule has a typo  shop/digest: c",
 		`{"level":"INFO","msg":"joined"}`: "",
 		"panic: oh":                       "panic: oh",
 	} {
