@@ -81,7 +81,7 @@ func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 // schedules, or if the actor is an entity. If no server answers, the node logs that, and keeps trying.
 //
 // A typo that an earlier release has accepted, as in "0 9, 17 * * *", does not keep the actor from starting. The node logs
-// it, and the servers refuse the schedule unless they already have it with that expression.
+// it, if need be to the default logger. The servers refuse the schedule unless they already have it with that expression.
 func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		if p.Schedule != nil {

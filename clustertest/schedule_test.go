@@ -3,11 +3,14 @@ package clustertest_test
 import (
 	"context"
 	"errors"
+	"log"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -77,4 +80,18 @@ func TestSchedule_refusesATypoWhileItsActorWorks(t *testing.T) {
 			s.Errorf("the schedules are %+v, want none", all)
 		}
 	})
+}
+
+// It is not parallel, because it takes the output of the default logger.
+func TestSchedule_warnsOfATypoWithoutALogger(t *testing.T) {
+	var out strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&out)
+	clustertest.WithBareNodes(t, func(t *testing.T, c *clustertest.Cluster) {
+		s := &shop{T: t, Cluster: c}
+		s.spawn(c.Node("managed"), grind.Serve(s.work).WithSchedule(cluster.Schedule{Cron: "0 9, 17 * * *"}))
+	})
+	if got := out.String(); !strings.Contains(got, "schedule has a typo") || !strings.Contains(got, "0 9,17 * * *") {
+		t.Errorf("the default logger has %q, want the typo and what was meant", got)
+	}
 }

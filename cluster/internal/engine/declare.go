@@ -54,10 +54,14 @@ func (d *declarer) add(ctx context.Context, a *Actor) error {
 	if a.schedules() == nil {
 		return nil
 	}
+	log := d.node.Cfg.Logger
+	if !log.Enabled(ctx, slog.LevelWarn) { // The program gets no error for a typo, so this is its only sign of it.
+		log = slog.Default()
+	}
 	for _, s := range a.schedules() {
 		if typo := cron.Typo(s.Cron); typo != nil {
 			// The actor still starts, because an earlier release has started it with this expression.
-			d.node.Cfg.Logger.Warn("schedule has a typo", slog.String("schedule", s.Actor+"/"+s.Endpoint), slog.String("reason", typo.Error()))
+			log.Warn("schedule has a typo", slog.String("schedule", s.Actor+"/"+s.Endpoint), slog.String("reason", typo.Error()))
 		}
 	}
 	select {
