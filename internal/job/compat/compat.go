@@ -83,7 +83,7 @@ type Callers struct {
 	allowed map[identity.UUID]bool // The nodes that have reported a recent enough version.
 }
 
-// Check asks node for its version, and returns an error if that is too old and has no services. Any other version is
+// Check asks node for its version, and returns an error if that release has no services. Any other version is
 // cached. A node that does not answer is allowed, because silence proves nothing, and is asked again next time.
 func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	c.mu.Lock()
@@ -95,7 +95,7 @@ func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	version, err := release.OfNode(ctx, c.Bus, c.Realm, node.UUID)
-	if err == nil && release.IsTooOld(version) && !release.HasServices(version) {
+	if err == nil && !release.HasServices(version) {
 		return release.TooOld("the command or gateway " + node.Name)
 	}
 	if err == nil {

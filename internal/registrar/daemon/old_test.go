@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -136,6 +137,27 @@ func TestOldNodes_namesANodeUntilItIsUpgradedOrLongGone(t *testing.T) {
 	o.update(now.Add(namedFor), nil)
 	if got := o.refusals(); got != nil {
 		t.Errorf("got %q, want none", got)
+	}
+}
+
+// No release with services is too old yet, so a running registrar would not ask.
+func TestKindOf_believesOnlyTheNodeInAReleaseWithServices(t *testing.T) {
+	t.Parallel()
+	ready, _ := start(t, Config{Name: "r1"})
+	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: ready.NATSURL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bus.Close()
+	ours, service := identity.New(), identity.New()
+	if err := compat.DeclareOwn(bus, "", ours); err != nil {
+		t.Fatal(err)
+	}
+	r := &registrar{data: &guardedBus{standbyBus: newStandbyBus(bus)}}
+	for node, want := range map[identity.UUID]nodeKind{ours: ownNode, service: userProgram} {
+		if got := r.kindOf(testkit.Soon(t), node, "0.6.0"); got != want {
+			t.Errorf("got the kind %d, want %d", got, want)
+		}
 	}
 }
 
