@@ -173,6 +173,8 @@ type Gateway struct {
 	startTime     time.Duration   // Likewise.
 	draining      context.Context // done once work may no longer wait for a worker
 	startDraining context.CancelFunc
+	closed        context.Context // done at the end of Close
+	markClosed    context.CancelFunc
 }
 
 // New returns a gateway. It does not listen before Serve, and runs nothing before Use.
@@ -213,6 +215,7 @@ func newGateway(cfg Config) *Gateway {
 	}
 	g.spool.Max, g.spool.Log = maxSpool, g.cfg.Logger
 	g.draining, g.startDraining = context.WithCancel(context.Background())
+	g.closed, g.markClosed = context.WithCancel(context.Background())
 	g.jobs.Slots = &jobs
 	g.jobs.Draining = g.draining
 	g.readers.Slots = &readers
@@ -297,6 +300,7 @@ func (g *Gateway) Drain(why error) {
 // done, it closes the connections of the others. It may be called twice.
 func (g *Gateway) Close(ctx context.Context) error {
 	g.Drain(errClosed)
+	defer g.markClosed()
 	defer g.origins.Close()
 	defer g.mcp.Close()
 	defer g.links.Load().Close()

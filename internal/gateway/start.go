@@ -95,6 +95,8 @@ func (c *call) queueRun() (a *answer, isFinal bool) {
 	ctx := c.g.withOrigin(context.WithoutCancel(j.Context()), c.node, true)
 	ctx, stop := context.WithTimeout(c.node.As(ctx, j.By, id), endTimeout)
 	defer stop()
+	// Repeats through a closed node cannot succeed, and at a shared port they would hold up the stop of the server.
+	defer context.AfterFunc(c.g.closed, stop)()
 	if c.in.mode.Run == id && !c.work.BypassesQueue(c.in.Name) { // With its id, the client can repeat the start at another server.
 		watched, unwatch := untilTrouble(ctx)
 		defer unwatch()

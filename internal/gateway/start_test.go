@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -117,6 +119,44 @@ func TestLongRuns_aKeyNeedsAMajority(t *testing.T) {
 	other.serve(Config{Insecure: true})
 	other.expect(503, "no-majority", "POST /v1/actors/math/double", "1", queued, "Idempotency-Key: k")
 	other.expect(503, "no-majority", "POST /v1/actors/math/double?run="+identity.New().String(), "1", "Prefer: respond-async", "Idempotency-Key: k")
+}
+
+// A busThatLosesARun calls lose in place of sending the first run to the queue.
+type busThatLosesARun struct {
+	*transport.NATS
+	hasLost atomic.Bool
+	lose    func()
+}
+
+func (b *busThatLosesARun) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	request, _, _ := queue.DecodeRequest(data) // Other subjects have other messages.
+	if _, isAdd := request.(*queue.Add); !isAdd || b.hasLost.Swap(true) {
+		return b.NATS.Request(ctx, subject, data)
+	}
+	b.lose()
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// The port of a server outlives its gateway, and would wait in vain for such a request when the server stops.
+func TestClose_endsAnUnconfirmedStartAtASharedPort(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Insecure: true})
+	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: w.join})
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := &world{T: t}
+	other.near = w.node(cluster.Config{Name: "other", Bus: &busThatLosesARun{NATS: bus, lose: func() {
+		if err := other.gateway.Close(testkit.Soon(t)); err != nil {
+			t.Error(err)
+		}
+	}}})
+	var port *httptest.Server
+	other.serve(Config{Insecure: true, Share: func(h http.Handler) { port = httptest.NewServer(h) }})
+	defer port.Close()
+	other.url = port.URL
+	other.expect(502, "repeat the same request", "POST /v1/actors/math/double?run="+identity.New().String(), "1", queued)
 }
 
 func TestRuns_aRepeatedKeyAddsItsRunToTheTreeOfTheJob(t *testing.T) {
