@@ -92,7 +92,10 @@ func TestLongUpdate_ofThreeServersRunsEachAcceptedRunOnce(t *testing.T) {
 	}
 	files.awaitBegun(30)
 	for i, s := range servers {
-		if code := running[i].stop(syscall.SIGTERM); code != 0 {
+		code := running[i].stop(syscall.SIGTERM)
+		// Release 0.6.0 exits with 1 if its node closes while it queues a run. That must not cost a run either.
+		hasCutRequest := strings.Contains(strings.Join(running[i].printed(), "\n"), "close http server: it did not end")
+		if code != 0 && !hasCutRequest {
 			t.Errorf("the server %s exits with %d", s.name, code)
 		}
 		newTandem(s, "server").prints(1, `^Tandem server `)
