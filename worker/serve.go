@@ -55,7 +55,8 @@ func Serve(endpoints ...Endpoint) error {
 	closeOnExec(4)
 	concurrency, _ := strconv.Atoi(os.Getenv(EnvConcurrency))
 	s := &server{conn: NewConn(os.NewFile(3, "jobs"), os.NewFile(4, "results")), endpoints: endpoints, marks: stderr}
-	s.signals = &signalWatch{conn: s.conn, traps: setTraps()}
+	setTraps()
+	s.signals = &signalWatch{conn: s.conn}
 	features := strings.Split(os.Getenv(EnvFeatures), ",")
 	s.isNodeOld = !slices.Contains(features, string(FeatureBackground))
 	needsNewNode := func(e Endpoint) bool {

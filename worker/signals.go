@@ -12,27 +12,20 @@ const signalPoll = 500 * time.Millisecond
 // A signalWatch finds out whether the program has caught SIGTERM or SIGINT. Its jobs may then return early, so the worker
 // reports none of them as a success, and retires. A nil signalWatch sees no signals.
 type signalWatch struct {
-	conn *Conn
-
-	mu      sync.Mutex // Guards what follows.
-	traps   []trap
-	arrived string // The name of the first signal.
+	conn   *Conn
+	retire sync.Once
 }
 
-// check returns the name of the first signal that has arrived, or "".
+// check returns the name of a signal that has arrived, or "".
 func (w *signalWatch) check() string {
 	if w == nil {
 		return ""
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, t := range w.traps {
-		if t.hasSprung() && w.arrived == "" {
-			w.arrived = t.name
-			_ = w.conn.Write(&Frame{Kind: KindRetire, Reason: "it has got " + t.name}) // If this fails, the node is gone.
-		}
+	name := trapped()
+	if name != "" {
+		w.retire.Do(func() { _ = w.conn.Write(&Frame{Kind: KindRetire, Reason: "it has got " + name}) }) // If this fails, the node is gone.
 	}
-	return w.arrived
+	return name
 }
 
 // poll checks until ctx is done, so that an idle worker retires before it gets another job.

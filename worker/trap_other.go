@@ -2,9 +2,8 @@
 
 package worker
 
-// A trap would show that a signal has arrived. This system has none.
-type trap struct{ name string }
+// This system has no way to show that a signal has arrived without handling it.
 
-func setTraps() []trap { return nil }
+func setTraps() {}
 
-func (trap) hasSprung() bool { return false }
+func trapped() string { return "" }
