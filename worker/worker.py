@@ -336,6 +336,7 @@ class _Worker:
         self.streams: list[Any] = []  # Standard output and error.
         self.forked = False  # Whether this is a child process of the worker.
         self.signal_exit: SystemExit | None = None  # Set when a signal handler has asked the process to end.
+        self.has_greeted = False  # Whether hello was sent.
         self.stop_signal = ""  # The first SIGTERM or SIGINT that the program has caught.
         self.job_root: types.CodeType | None = None  # The function at which the stack of a plain handler ends.
 
@@ -2261,6 +2262,7 @@ def _allow_tracing() -> None:
 _TERMINATING = "SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"  # Others, such as SIGALRM, may be meant for one job.
 _STOPPING = "SIGTERM", "SIGINT"  # The other two may only ask to reload settings, or to print stacks.
 _NOTICES = signal.SIGCHLD, signal.SIGWINCH, signal.SIGCONT  # These ask nobody to stop.
+_simulated: set[int] = set()  # The program has faked these with interrupt_main, as a job does that limits its own time.
 
 
 class _SignalHandler:
@@ -2272,13 +2274,10 @@ class _SignalHandler:
 
     def __call__(self, number: int, frame: Any) -> None:
         name = _signal_name(number)
-        for job in _jobs.copy().values():
-            # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
-            is_deferred = self.is_of_loop and number not in _NOTICES and job._handler_thread == _worker.main
-            if is_deferred or name in _TERMINATING:
-                job._signal = name
-        if name in _STOPPING:
-            _note_stop(name)
+        if number in _simulated:
+            _simulated.remove(number)
+        else:
+            self.note(number, name)
         try:
             self.handler(number, frame)
         except BaseException as error:
@@ -2289,18 +2288,30 @@ class _SignalHandler:
                 _worker.post(None)
             raise
 
+    def note(self, number: int, name: str) -> None:
+        for job in _jobs.copy().values():
+            # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
+            is_deferred = self.is_of_loop and number not in _NOTICES and job._handler_thread == _worker.main
+            if is_deferred or name in _TERMINATING:
+                job._signal = name
+        if name in _STOPPING:
+            _note_stop(name)
+
 
 def _note_stop(name: str) -> None:
     """Retires the worker, whose program may have set a flag that also ends its later jobs early."""
     if _worker.stop_signal or _worker.forked:
         return
     _worker.stop_signal = name
+    if not _worker.has_greeted:
+        return
     with contextlib.suppress(RuntimeError):  # The interpreter is ending.
-        _thread.start_new_thread(_retire, ())  # This thread may hold the lock for writing, or one of threading.
+        _thread.start_new_thread(_retire_if_signaled, ())  # This thread may hold the lock for writing, or one of threading.
 
 
-def _retire() -> None:
-    _worker.write(_frame('"retire"' + _members(reason=f"it has got {_worker.stop_signal}")))
+def _retire_if_signaled() -> None:
+    if _worker.stop_signal:
+        _worker.write(_frame('"retire"' + _members(reason=f"it has got {_worker.stop_signal}")))
 
 
 def _signal_name(number: int) -> str:
@@ -2321,6 +2332,11 @@ def _watch_signal_handlers() -> None:
     def install(number: int, handler: Any) -> Any:
         return unwrap(set_handler(number, _SignalHandler(handler) if needs_wrapper(number, handler) else handler))
 
+    def interrupt_main(*number: int) -> None:
+        _simulated.update(number or [signal.SIGINT])
+        simulate(*number)
+
+    simulate, vars(_thread)["interrupt_main"] = _thread.interrupt_main, interrupt_main
     native.signal, native.getsignal = install, lambda number: unwrap(get_handler(number))
     for number in range(1, signal.NSIG):
         if needs_wrapper(number, handler := get_handler(number)):
@@ -2605,8 +2621,7 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
         if job._is_tracked and not job.canceled:
             _remember_unclean(job)
         stop = job._stop
-    if _worker.stop_signal:
-        _retire()  # The node must know before it sends the next job.
+    _retire_if_signaled()  # The node must know before it sends the next job.
     if _worker.signal_exit and not job._cancel:
         name = _signal_behind(job, _worker.signal_exit)
         _worker.write(_frame('"retire"' + _members(reason=f"its handler of {name} has exited")))
@@ -3445,6 +3460,8 @@ def serve(
             _worker.epoll.register(3, select.EPOLLIN)
     threading.Thread(target=_follow_cancels, name="cancels", daemon=True).start()
     _worker.write(_frame('"hello"' + _members(version=1, endpoints=endpoints, features=features, **declared)))
+    _worker.has_greeted = True
+    _retire_if_signaled()
     threading.Thread(target=_read_frames, name="frames", daemon=True).start()
     try:
         _run_main()

@@ -15,6 +15,7 @@ from .state import _worker
 _TERMINATING = "SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT"  # Others, such as SIGALRM, may be meant for one job.
 _STOPPING = "SIGTERM", "SIGINT"  # The other two may only ask to reload settings, or to print stacks.
 _NOTICES = signal.SIGCHLD, signal.SIGWINCH, signal.SIGCONT  # These ask nobody to stop.
+_simulated: set[int] = set()  # The program has faked these with interrupt_main, as a job does that limits its own time.
 
 
 class _SignalHandler:
@@ -26,13 +27,10 @@ class _SignalHandler:
 
     def __call__(self, number: int, frame: Any) -> None:
         name = _signal_name(number)
-        for job in _jobs.copy().values():
-            # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
-            is_deferred = self.is_of_loop and number not in _NOTICES and job._handler_thread == _worker.main
-            if is_deferred or name in _TERMINATING:
-                job._signal = name
-        if name in _STOPPING:
-            _note_stop(name)
+        if number in _simulated:
+            _simulated.remove(number)
+        else:
+            self.note(number, name)
         try:
             self.handler(number, frame)
         except BaseException as error:
@@ -43,18 +41,30 @@ class _SignalHandler:
                 _worker.post(None)
             raise
 
+    def note(self, number: int, name: str) -> None:
+        for job in _jobs.copy().values():
+            # A loop calls the real handler later. If a job runs that loop, the job gets its exit.
+            is_deferred = self.is_of_loop and number not in _NOTICES and job._handler_thread == _worker.main
+            if is_deferred or name in _TERMINATING:
+                job._signal = name
+        if name in _STOPPING:
+            _note_stop(name)
+
 
 def _note_stop(name: str) -> None:
     """Retires the worker, whose program may have set a flag that also ends its later jobs early."""
     if _worker.stop_signal or _worker.forked:
         return
     _worker.stop_signal = name
+    if not _worker.has_greeted:
+        return
     with contextlib.suppress(RuntimeError):  # The interpreter is ending.
-        _thread.start_new_thread(_retire, ())  # This thread may hold the lock for writing, or one of threading.
+        _thread.start_new_thread(_retire_if_signaled, ())  # This thread may hold the lock for writing, or one of threading.
 
 
-def _retire() -> None:
-    _worker.write(_frame('"retire"' + _members(reason=f"it has got {_worker.stop_signal}")))
+def _retire_if_signaled() -> None:
+    if _worker.stop_signal:
+        _worker.write(_frame('"retire"' + _members(reason=f"it has got {_worker.stop_signal}")))
 
 
 def _signal_name(number: int) -> str:
@@ -75,6 +85,11 @@ def _watch_signal_handlers() -> None:
     def install(number: int, handler: Any) -> Any:
         return unwrap(set_handler(number, _SignalHandler(handler) if needs_wrapper(number, handler) else handler))
 
+    def interrupt_main(*number: int) -> None:
+        _simulated.update(number or [signal.SIGINT])
+        simulate(*number)
+
+    simulate, vars(_thread)["interrupt_main"] = _thread.interrupt_main, interrupt_main
     native.signal, native.getsignal = install, lambda number: unwrap(get_handler(number))
     for number in range(1, signal.NSIG):
         if needs_wrapper(number, handler := get_handler(number)):

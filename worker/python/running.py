@@ -18,7 +18,7 @@ from typing import Any, AsyncGenerator, Generator, NoReturn
 from .cancels import _allow_tracing, _enable_signal, _other_processes, _remember_unclean
 from .child_output import _child_pipes, _drain_children, _tag_children
 from .errors import BadRequest, Canceled, _retry_members
-from .exits import _cut_short, _retire, _signal_behind, _signal_failure
+from .exits import _cut_short, _retire_if_signaled, _signal_behind, _signal_failure
 from .frames import _PIECE, _frame, _members, _Raw
 from .job import Job, _current, _jobs, current
 from .output import _flush_output, _write_mark
@@ -269,8 +269,7 @@ def _end_job(job: Job, left: str | None, kind: str, members: str, raw: _Raw) -> 
         if job._is_tracked and not job.canceled:
             _remember_unclean(job)
         stop = job._stop
-    if _worker.stop_signal:
-        _retire()  # The node must know before it sends the next job.
+    _retire_if_signaled()  # The node must know before it sends the next job.
     if _worker.signal_exit and not job._cancel:
         name = _signal_behind(job, _worker.signal_exit)
         _worker.write(_frame('"retire"' + _members(reason=f"its handler of {name} has exited")))

@@ -18,7 +18,7 @@ from typing import Any, Callable
 
 from .cancels import _allow_tracing, _cancel_all, _enable_signal, _follow_cancels, _on_signal
 from .errors import Canceled
-from .exits import _watch_signal_handlers
+from .exits import _retire_if_signaled, _watch_signal_handlers
 from .fork import _fork_workers
 from .frames import _frame, _members
 from .handlers import _declarations, _is_async, _streams, _takes_bytes
@@ -90,6 +90,8 @@ def serve(
             _worker.epoll.register(3, select.EPOLLIN)
     threading.Thread(target=_follow_cancels, name="cancels", daemon=True).start()
     _worker.write(_frame('"hello"' + _members(version=1, endpoints=endpoints, features=features, **declared)))
+    _worker.has_greeted = True
+    _retire_if_signaled()
     threading.Thread(target=_read_frames, name="frames", daemon=True).start()
     try:
         _run_main()

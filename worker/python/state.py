@@ -61,6 +61,7 @@ class _Worker:
         self.streams: list[Any] = []  # Standard output and error.
         self.forked = False  # Whether this is a child process of the worker.
         self.signal_exit: SystemExit | None = None  # Set when a signal handler has asked the process to end.
+        self.has_greeted = False  # Whether hello was sent.
         self.stop_signal = ""  # The first SIGTERM or SIGINT that the program has caught.
         self.job_root: types.CodeType | None = None  # The function at which the stack of a plain handler ends.
 

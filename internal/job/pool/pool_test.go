@@ -324,6 +324,15 @@ func serveCatching() {
 	_, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	_ = worker.Serve(
 		worker.Func("pid", func(context.Context, any) (int, error) { return os.Getpid(), nil }),
+		worker.Func("twice", func(context.Context, any) (any, error) {
+			caught := make(chan os.Signal, 1)
+			signal.Notify(caught, syscall.SIGTERM)
+			for range 2 {
+				_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
+				<-caught
+			}
+			return nil, nil
+		}),
 		worker.Func("term", func(context.Context, any) (any, error) {
 			stop()
 			_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)

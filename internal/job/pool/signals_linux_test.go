@@ -102,6 +102,13 @@ async def returns_by_event(job, _):
     signal.raise_signal(signal.SIGTERM)
     await stop.wait()
 
+def limits_itself(job, _):
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    with contextlib.suppress(KeyboardInterrupt):
+        __import__("_thread").interrupt_main()
+        while True:
+            pass
+
 def reloads(job, _):
     flag(signal.SIGHUP)
 
@@ -129,7 +136,7 @@ def pid(job, _):
     return os.getpid()
 
 worker.serve(plain, rows, swallows, alarm, converts, own_loop, in_child, blocks, waits, gathers, deliberate, budget, reaps, dumps, pid,
-    exits_by_flag, returns_by_flag, returns_at_ctrl_c, returns_by_event, reloads)
+    exits_by_flag, returns_by_flag, returns_at_ctrl_c, returns_by_event, limits_itself, reloads)
 `
 
 const exitingNodeJS = `
@@ -224,7 +231,7 @@ func TestSignal_ownExitOfAPythonJobSucceeds(t *testing.T) {
 	t.Parallel()
 	s := open(t, withProgram(t, python(t), exitingPython))
 	before, _ := keyPID.Call(s.ctx(), s.to, nil)
-	for _, endpoint := range []string{"deliberate", "budget", "reaps", "dumps", "reloads"} {
+	for _, endpoint := range []string{"deliberate", "budget", "reaps", "dumps", "limits_itself", "reloads"} {
 		err := s.finish(endpoint)
 		if after, _ := keyPID.Call(s.ctx(), s.to, nil); err != nil || after != before {
 			t.Errorf("%s: %v; the worker was %d, and is %d", endpoint, err, before, after)
@@ -284,6 +291,15 @@ func TestSignal_retiresAnIdleWorkerThatCatchesIt(t *testing.T) {
 				t.Errorf("the next job: %v", err)
 			}
 		})
+	}
+}
+
+// A launcher that forwards the signals of its group doubles them.
+func TestSignal_doesNotKillAWorkerThatCatchesItTwice(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	if text := fmt.Sprint(open(t, Config{Workers: 1}.as("catching")).finish("twice")); !strings.Contains(text, "may have been cut short") {
+		t.Error(text)
 	}
 }
 
