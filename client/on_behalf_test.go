@@ -19,9 +19,6 @@ func TestOnBehalfOf_namesTheUserWhoStopsARunInAnyWay(t *testing.T) {
 		for _, way := range []string{"run", "chain", "id", "actor", "entity"} {
 			t.Run(owner+" by "+way, func(t *testing.T) {
 				t.Parallel()
-				if owner == "go" && way == "entity" {
-					t.Skip("the manager takes a cancel by the entity's own node for a drain, and retries the run")
-				}
 				ctx, name := testkit.Soon(t), owner+"-"+way
 				p := n.Entity("room", name)
 				if way != "entity" {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -18,8 +20,9 @@ var errKilled = errors.New("signal: killed")
 
 // stoppedErrors are what handlers return after their ctx has ended, although they should return its cause.
 var stoppedErrors = []error{
-	errKilled, fmt.Errorf("charge: %w", cluster.ErrBusy), cluster.ErrDraining, worker.NoRetry(errKilled), worker.BadRequest(errKilled),
-	worker.Retry(errKilled, time.Second), &cluster.LinkLost{Why: "of another call"}, &cluster.TooSlow{Grace: "1s"},
+	errKilled, fmt.Errorf("charge: %w", cluster.ErrBusy), cluster.ErrDraining, worker.Retry(errKilled, time.Second),
+	fmt.Errorf("step 2: %w", &cluster.Canceled{Canceller: identity.ActorID{Name: "cleanup", UUID: identity.New()}}),
+	&cluster.LinkLost{Why: "of another call"}, &cluster.TooSlow{Grace: "1s"},
 }
 
 // failAfterStop returns an endpoint whose first attempt waits for its stop, and returns the stoppedErrors of that index.
@@ -55,8 +58,9 @@ func TestOutcome_R19_errorAfterACancelKeepsTheCanceller(t *testing.T) {
 				if info.Canceller.Name != "go/omar" || info.Reason != why.Error() || info.Attempt != 1 {
 					s.Errorf("after %v, the run is %+v", own, info)
 				}
-				if c == nil || !strings.Contains(c.Stack, own.Error()) {
-					s.Errorf("Wait returns %#v, which lacks the detail %q", err, own)
+				hasDetail := !errors.Is(own, context.Canceled) // A cancel has nothing to add.
+				if c == nil || hasDetail && !strings.Contains(c.Stack, own.Error()) {
+					s.Errorf("Wait returns %v, which lacks the detail %q", err, own)
 				}
 			}
 		}
@@ -78,14 +82,28 @@ func TestOutcome_R19_errorAfterTheStopOfItsNodeIsADrain(t *testing.T) {
 	inShop(t, func(s *shop) {
 		ids := make(chan string)
 		s.spawn(s.back, failAfterStop(ids))
-		var runs []*cluster.Run[int]
+		var all []*cluster.Run[int]
 		for i := range len(stoppedErrors) - 1 { // Package clustertest would take the TooSlow for a leak.
-			runs = append(runs, s.queue(grind, i, cluster.RunOptions{Retries: 1, RetryOn: "drained"}))
+			all = append(all, s.queue(grind, i, cluster.RunOptions{Retries: 1, RetryOn: "drained"}))
 			<-ids
 		}
 		_ = s.back.Close() // It reports the errors as failed clean-ups.
 		s.spawn(s.Node("next"), failAfterStop(nil))
-		s.wantResult(2, runs...)
+		s.wantResult(2, all...)
+	})
+}
+
+func TestOutcome_R19_stoppedHandlerCanForbidARetry(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.spawn(s.back, grind.Serve(func(ctx context.Context, _ int) (int, error) {
+			<-ctx.Done()
+			return 0, worker.NoRetry(errors.New("the charge may have gone through"))
+		}))
+		run := s.queue(grind, 0, cluster.RunOptions{Timeout: time.Second, Retries: 2, RetryOn: "timeout"})
+		_, err := s.wait(run)
+		if info := s.wantState("deadline", run); info.Attempt != 1 {
+			s.Errorf("the run has had %d attempts, and Wait returns %v", info.Attempt, err)
+		}
 	})
 }
 
@@ -144,6 +162,20 @@ func TestOutcome_R19_errorOfAHandlerIsNoRefusal(t *testing.T) {
 			if info := s.wantState("error", run); info.Attempt != 2 || begun.Load() != 2 {
 				s.Errorf("%v: the handler has run %d times for %d attempts, and Wait returns %v", failure, begun.Load(), info.Attempt, err)
 			}
+		}
+	})
+}
+
+func TestOutcome_R19_errorOfATaskIsNoRefusalOfItsStart(t *testing.T) {
+	const charge = cluster.Task[int, int, int, int, int]("charge")
+	inShop(t, func(s *shop) {
+		p := s.spawn(s.back, charge.Serve(func(context.Context, *cluster.Child[int, int, int], int) (int, error) {
+			return 0, fmt.Errorf("charge: %w", cluster.ErrBusy)
+		}))
+		ctx := s.front.As(s.Context(), "ann", identity.New())
+		run, err := runs.Starter{Node: s.front}.Start(ctx, s.front.Portal(p.ID()), job.Spec{Endpoint: string(charge), Arg: []byte("1")})
+		if err != nil || run.ID == (identity.UUID{}) {
+			s.Errorf("Start returns %+v and %v, want the run that has failed", run, err)
 		}
 	})
 }

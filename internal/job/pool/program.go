@@ -205,7 +205,7 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.Out) || process.IsFull(s.Errs)) {
 			failed <- errors.New("its output is incomplete: processes of the job still waited for a slow reader after the program had ended, and were killed; have the program wait for them")
 		} else {
-			j.isDone = hasSucceeded(w.exit)
+			p.noteDone(j, hasSucceeded(w.exit))
 		}
 		// The program is gone. Bound how long the caller of a canceled job may read, and interrupt the input.
 		unlimit = j.limitOutput(outputWait)

@@ -110,7 +110,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	case worker.KindResult:
 		a.isDone = true
 		if a.result, a.err = w.valueOf(j, f); a.err != nil && !isShared {
-			p.noteDone(j)
+			p.noteDone(j, true) // The result breaks the protocol, so j ends with its worker.
 			return a.err
 		}
 	case worker.KindError:
@@ -158,11 +158,11 @@ func detailOf(f *worker.Frame) string {
 	return f.Type + ": " + f.Message + "\n" + f.Trace
 }
 
-// noteDone records that j has sent a result that breaks the protocol. Its work is done, although it ends with its worker.
-func (p *Pool) noteDone(j *job) {
+// noteDone records whether the work of j has succeeded before any stop, although no answer will say so.
+func (p *Pool) noteDone(j *job, isSuccess bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	j.isDone = j.cancelSentAt.IsZero()
+	j.isDone = isSuccess && j.cancelSentAt.IsZero()
 }
 
 // noteProcesses copies from the frame f to a which child processes do not belong to the answered job, so that the

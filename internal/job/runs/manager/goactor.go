@@ -115,7 +115,8 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	last := s.latest()
 	a.Facts = last.Facts()
 	// A task that fails before it reports its start fails the request that waits for that. A queued run has none.
-	needsStart := r.inGo.IsTask && r.assignment == nil
+	// The client must not take the error of the task for a refusal, though, or it would start the run elsewhere.
+	needsStart := r.inGo.IsTask && r.assignment == nil && !a.looksRefused
 	if last.HasBegun && !a.isRefusal() && !needsStart {
 		m.begin(r)
 	}

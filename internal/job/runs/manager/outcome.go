@@ -56,9 +56,11 @@ func decideOutcome(f *facts) outcome {
 	case f.isRefusal() && f.stop == nil && isTemporaryRefusal(o.cause):
 		o.event = workRefused
 	}
-	// Once a stop has reached the handler, its error is that stop, whatever wish the error carries.
+	// Once a stop has reached the handler, its error is that stop, and cannot ask for a retry. It can still forbid one,
+	// because only the handler knows whether its work is safe to repeat.
+	o.noRetry = f.NoRetry
 	if f.HasFailed || f.Stop == nil && !f.IsLate {
-		o.noRetry, o.retryIn = f.NoRetry, f.RetryIn
+		o.retryIn = f.RetryIn
 	}
 	if f.asksToSnooze() {
 		o.takeSnooze(f)
@@ -102,7 +104,8 @@ func (f *facts) cause() error {
 // firstStop returns the cancel, the timeout or the end of a lease that has reached the attempt first, or nil.
 func (f *facts) firstStop() error {
 	// The work keeps only its first cancel. One in the name of the run is the manager's own, and f.stop has its cause.
-	seen := []error{f.err, f.Stop}
+	// The error of a stopped handler may wrap the cancel of other work.
+	seen := []error{cmp.Or(f.Stop, f.err)}
 	if f.abandoned(f.run.Actor) != nil && f.ownError() != nil {
 		seen = append(seen, f.ownError().Members...)
 	}
@@ -225,7 +228,7 @@ func (o *outcome) addDetail(f *facts) {
 	case slow != nil:
 		o.end.Run.Reason += "; " + slow.Error()
 	case o.isDone:
-		o.end.Stack = "its work was done before the cancel reached it"
+		o.end.Run.Reason += "; its work was done before the cancel reached it"
 	case own != nil:
 		o.end.Stack = job.CutMiddle(strings.TrimSpace(own.Type+": "+own.Message+"\n"+own.Stack), maxStack)
 	}
@@ -245,5 +248,5 @@ func (f *facts) isDrain(c *cluster.Canceled) bool {
 	}
 	// A program cancels in the name of its node, too. But its node ends an entity also when it has lost the name.
 	isHostsOwn := f.IsClosing || f.isForEntity && f.stop == nil
-	return isHostsOwn && by.UUID == host.UUID
+	return isHostsOwn && by.UUID == host.UUID && by.Name == host.Name // A cancel for a user has the name of that user.
 }

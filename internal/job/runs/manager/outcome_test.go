@@ -94,10 +94,12 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		"cancel at the actor, then the timeout": {facts{answer: crossed(timeout, own, attempt.Facts{Stop: byOmar, IsLate: true}), stop: timeout}, "canceled omar"},
 		"cancel by the actor's program":         {facts{answer: sent(own, attempt.Facts{Stop: byHost})}, "canceled host"},
 		"close of the actor's node":             {facts{answer: sent(own, attempt.Facts{Stop: byHost, IsClosing: true})}, "canceled host, drained"},
+		"stop, then the cancel of a step":       {facts{answer: sent(fmt.Errorf("step 2: %w", byOmar), attempt.Facts{Stop: byHost, IsClosing: true})}, "canceled host, drained"},
 		"end of an entity":                      {facts{answer: sent(byHost, attempt.Facts{}), isForEntity: true}, "canceled host, drained"},
 
 		"late result":              {facts{answer: answer{Facts: attempt.Facts{IsLate: true}, hasResult: true}}, "deadline"},
-		"late final error":         {facts{answer: sent(own, attempt.Facts{IsLate: true, NoRetry: true})}, "deadline"},
+		"late final error":         {facts{answer: sent(own, attempt.Facts{IsLate: true, NoRetry: true})}, "deadline, final"},
+		"late wish for a retry":    {facts{answer: sent(own, attempt.Facts{IsLate: true, RetryIn: time.Minute})}, "deadline"},
 		"the actor's own deadline": {facts{answer: answer{err: expiry, sent: expiry, isOverdue: true}}, "deadline"},
 		"kill at the lease":        {facts{answer: answer{err: own, sent: own, expired: new(leaseError)}}, "lost"},
 		"kill after a cancel":      {facts{answer: answer{err: own, expired: timeout}, stop: byOmar, isCanceled: true}, "canceled omar, final"},
