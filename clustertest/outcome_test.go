@@ -144,11 +144,11 @@ func TestOutcome_R19_handlerThatIgnoresItsCancelIsNamed(t *testing.T) {
 	})
 }
 
-func TestOutcome_R19_errorOfAHandlerIsNoRefusal(t *testing.T) {
+func TestOutcome_R19_errorOfAHandlerIsNoRefusalAndNoCancel(t *testing.T) {
 	inShop(t, func(s *shop) {
 		failures := []error{
 			fmt.Errorf("charge: %w", cluster.ErrBusy), fmt.Errorf("charge: %w", cluster.ErrDraining), errors.Join(errKilled, cluster.ErrBusy),
-			&cluster.BadMessage{What: "argument", Endpoint: string(grind)},
+			&cluster.BadMessage{What: "argument", Endpoint: string(grind)}, context.Canceled, fmt.Errorf("upload: %w", context.Canceled),
 		}
 		var begun atomic.Int32
 		s.spawn(s.back, grind.Serve(func(_ context.Context, i int) (int, error) {

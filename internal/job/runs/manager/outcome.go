@@ -94,11 +94,19 @@ func (f *facts) cause() error {
 		return f.err
 	case f.HasFailed && f.ownError() != nil:
 		return f.sent
+	case f.HasFailed && f.isOwnCancel():
+		return &cluster.RemoteError{Source: f.run.Actor, Type: "context.Canceled", Message: "the handler has returned a cancel, but nobody has canceled its run"}
 	// Nobody has seen the work end.
 	case f.isLost(), errors.Is(f.err, errAbandoned):
 		return f.err
 	}
 	return cmp.Or(f.firstStop(), f.err)
+}
+
+// isOwnCancel reports whether the handler has returned the cancel of a ctx that it has made itself, as errgroup does.
+func (f *facts) isOwnCancel() bool {
+	c, _ := fault.Cancellation(f.sent)
+	return c != nil && c.Origin().Canceller.UUID == f.run.Actor.UUID
 }
 
 // firstStop returns the cancel, the timeout or the end of a lease that has reached the attempt first, or nil.

@@ -95,6 +95,8 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		"cancel by the actor's program":         {facts{answer: sent(own, attempt.Facts{Stop: byHost})}, "canceled host"},
 		"close of the actor's node":             {facts{answer: sent(own, attempt.Facts{Stop: byHost, IsClosing: true})}, "canceled host, drained"},
 		"stop, then the cancel of a step":       {facts{answer: sent(fmt.Errorf("step 2: %w", byOmar), attempt.Facts{Stop: byHost, IsClosing: true})}, "canceled host, drained"},
+		"cancel of the handler's own ctx":       {facts{answer: sent(&cluster.Canceled{Canceller: run.Actor}, failed)}, "error"},
+		"answer to a drain":                     {facts{answer: sent(&cluster.Canceled{Canceller: host, Cause: cluster.ErrMoved}, failed)}, "canceled host, drained"},
 		"end of an entity":                      {facts{answer: sent(byHost, attempt.Facts{}), isForEntity: true}, "canceled host, drained"},
 
 		"late result":              {facts{answer: answer{Facts: attempt.Facts{IsLate: true}, hasResult: true}}, "deadline"},
