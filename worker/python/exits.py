@@ -58,8 +58,9 @@ def _note_stop(name: str) -> None:
     _worker.stop_signal = name
     if not _worker.has_greeted:
         return
+    # This thread may hold the lock for writing, or one of threading.
     with contextlib.suppress(RuntimeError):  # The interpreter is ending.
-        _thread.start_new_thread(_retire_if_signaled, ())  # This thread may hold the lock for writing, or one of threading.
+        _thread.start_new_thread(_retire_if_signaled, ())
 
 
 def _retire_if_signaled() -> None:
