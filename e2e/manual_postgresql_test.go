@@ -43,7 +43,7 @@ func TestManual_postgreSQL(t *testing.T) {
 	a.prints(check, ``)
 	a.prints("tandem runs --state error -o name", fails)
 	const psql = `psql "$(cat database)" -At -v ON_ERROR_STOP=1 <<'END'` + "\n%s\nEND"
-	a.prints(fmt.Sprintf(psql, example("SELECT")), `^false\|1\|\d\d:`)
+	a.prints(fmt.Sprintf(psql, example("FROM tandem_runs")), `^false\|1\|\d\d:`)
 	a.sh(fmt.Sprintf(psql, "SELECT "+columnsOfManual(t)+" FROM tandem_runs"))
 	server.stop(syscall.SIGTERM)
 

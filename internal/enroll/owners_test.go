@@ -148,7 +148,7 @@ func TestOwners_haveANoteWhileNobodyHasDecidedOnLogins(t *testing.T) {
 	}
 }
 
-func TestLogins_E19_outlastTheirTokens(t *testing.T) {
+func TestLogins_ruleE19_outlastTheirTokens(t *testing.T) {
 	t.Parallel()
 	for name, addAndEnd := range map[string]func(*testing.T, *State){
 		"revoked": func(_ *testing.T, s *State) {

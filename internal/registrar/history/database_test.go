@@ -95,6 +95,8 @@ func (d *flakyDatabase) Covers(context.Context, string) (oldest time.Time, isTri
 
 func (d *flakyDatabase) Origin() string { return d.origin }
 
+func (d *flakyDatabase) Ready() error { return nil }
+
 func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 	t.Parallel()
 	type scene struct {

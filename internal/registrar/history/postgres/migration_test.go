@@ -63,7 +63,7 @@ func wantBlocked(t *testing.T, url, direct string, texts ...string) (wantDone fu
 	}
 }
 
-func TestMigrate_P11_namesAnIdleTransaction(t *testing.T) {
+func TestMigrate_ruleP11_namesAnIdleTransaction(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	loadLarge050(t, url)
@@ -73,7 +73,7 @@ func TestMigrate_P11_namesAnIdleTransaction(t *testing.T) {
 	wantDone()
 }
 
-func TestMigrate_P11_namesPgDump(t *testing.T) {
+func TestMigrate_ruleP11_namesPgDump(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	loadLarge050(t, url)
@@ -92,7 +92,7 @@ func TestMigrate_P11_namesPgDump(t *testing.T) {
 	wantDone()
 }
 
-func TestMigrate_P11_namesAnotherRoleBehindAPooler(t *testing.T) {
+func TestMigrate_ruleP11_namesAnotherRoleBehindAPooler(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)
 	server := pgtest.Start(t, "")
@@ -127,7 +127,7 @@ func startVacuum(t *testing.T, deadlockTimeout, sql string) (*pgtest.Server, str
 
 const vacuumProcess = `SELECT pid FROM pg_stat_progress_vacuum WHERE relid = 'tandem_entries'::regclass`
 
-func TestMigrate_P11_outwaitsAnAutovacuum(t *testing.T) {
+func TestMigrate_ruleP11_outwaitsAnAutovacuum(t *testing.T) {
 	t.Parallel()
 	// That is more than any fixed time that the migration waits.
 	_, url := startVacuum(t, "4s", `ALTER TABLE tandem_entries SET (autovacuum_enabled = true)`)
@@ -136,7 +136,7 @@ func TestMigrate_P11_outwaitsAnAutovacuum(t *testing.T) {
 	check(t, s.Ready())
 }
 
-func TestLongMigrate_P11_namesAVacuumThatPreventsAWraparound(t *testing.T) {
+func TestLongMigrate_ruleP11_namesAVacuumThatPreventsAWraparound(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	server, url := startVacuum(t, "100ms", `DO $$ BEGIN FOR i IN 1..101000 LOOP PERFORM txid_current(); COMMIT; END LOOP; END $$`)
@@ -151,7 +151,7 @@ func TestLongMigrate_P11_namesAVacuumThatPreventsAWraparound(t *testing.T) {
 	wantDone()
 }
 
-func TestIndexes_P11_nameWhatTheyWaitForAndHoldUpNoWrite(t *testing.T) {
+func TestIndexes_ruleP11_nameWhatTheyWaitForAndHoldUpNoWrite(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)
 	url := pgtest.Start(t, "").URL(t) // The snapshot would hold up the builds of other tests.
@@ -168,7 +168,7 @@ func TestIndexes_P11_nameWhatTheyWaitForAndHoldUpNoWrite(t *testing.T) {
 	testkit.Retry(t, func() error { s.noteIndexWait(t.Context()); return s.Status().Problem })
 }
 
-func TestStore_P11_isReadyWhileTheDatabaseIsDown(t *testing.T) {
+func TestStore_ruleP11_isReadyWhileTheDatabaseIsDown(t *testing.T) {
 	t.Parallel()
 	s := start(t, pgtest.URLAt(testkit.FreeAddr(t)), Config{})
 	testkit.Retry(t, s.Ready)
