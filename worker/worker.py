@@ -2333,7 +2333,7 @@ def _watch_signal_handlers() -> None:
     def install(number: int, handler: Any) -> Any:
         return unwrap(set_handler(number, _SignalHandler(handler) if needs_wrapper(number, handler) else handler))
 
-    def interrupt_main(*number: int) -> None:
+    def interrupt_main(*number: Any) -> None:
         _simulated.update(number or [signal.SIGINT])
         simulate(*number)
 
