@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
 )
 
 // OnEnd has f run in a last turn of the actor of ctx, after its other work and before its name moves. reason is the

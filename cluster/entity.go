@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/cluster/internal/engine"
-	"github.com/tandem-actors/tandem/cluster/internal/entity"
-	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/entity"
+	"github.com/tandem-actors/tandem/internal/actor/nurseries"
 	"github.com/tandem-actors/tandem/internal/base/attempts"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster/internal/fabric"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/fabric"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/tandem-actors/tandem/cluster/internal/driver"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
 )
 
 // Kill returns a cause for a cancel that leaves no time to clean up: pools kill the processes of the

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster/internal/engine"
-	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/mailbox"
 )
 
 // A Mailbox lets the endpoints and timers of an actor run one at a time, in the order of their arrival, so that the

@@ -170,7 +170,7 @@ var excepted = map[string][]string{
 	"internal/base/process/features_linux.go":  {"os.Getenv"},                                      // Where the shim is.
 	"internal/base/process/shim/shim_linux.go": {"os.Stderr", "os.Exit"},                           // The process between a program and its host.
 	"internal/base/process/shim/shim_other.go": {"os.Stderr", "os.Exit"},                           // The same.
-	"cluster/internal/stacks/stacks.go":        {"imports runtime/pprof"},                          // Where abandoned tasks are (J-22, J-28).
+	"internal/actor/stacks/stacks.go":          {"imports runtime/pprof"},                          // Where abandoned tasks are (J-22, J-28).
 
 	// A program asks for these with FromEnv.
 	"cluster/env.go":                     {"os.Getenv"},

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/tandem-actors/tandem/cluster/internal/driver"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
 )
 
 // maxUser is how many bytes an owner and a user may have each, so that OWNER/USER is a valid name.

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster/internal/engine"
-	"github.com/tandem-actors/tandem/cluster/internal/entity"
-	"github.com/tandem-actors/tandem/cluster/internal/nurseries"
-	"github.com/tandem-actors/tandem/cluster/internal/shutdown"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/entity"
+	"github.com/tandem-actors/tandem/internal/actor/nurseries"
+	"github.com/tandem-actors/tandem/internal/actor/shutdown"
 	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )

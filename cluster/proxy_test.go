@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/cluster/internal/fabric"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/fabric"
 	"github.com/tandem-actors/tandem/internal/base/reconnect"
 	"github.com/tandem-actors/tandem/transport"
 )

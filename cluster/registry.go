@@ -6,8 +6,8 @@ import (
 	"iter"
 	"unicode/utf8"
 
-	"github.com/tandem-actors/tandem/cluster/internal/entity"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/entity"
 	"github.com/tandem-actors/tandem/internal/base/directory"
 )
 

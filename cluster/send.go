@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/cluster/internal/sending"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
+	"github.com/tandem-actors/tandem/internal/actor/sending"
 	"github.com/tandem-actors/tandem/internal/base/value"
 )
 

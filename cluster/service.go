@@ -3,8 +3,8 @@ package cluster
 import (
 	"fmt"
 
-	"github.com/tandem-actors/tandem/cluster/internal/engine"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
 )
 
 // Offer adds a service to this node: endpoints that belong to the node itself, such as those that

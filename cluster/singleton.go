@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/tandem-actors/tandem/cluster/internal/engine"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
 )
 
 // Singleton runs body on one node of the cluster at a time. Call it on every node that may do so. It waits until a

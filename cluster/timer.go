@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/cluster/internal/engine"
-	"github.com/tandem-actors/tandem/cluster/internal/mailbox"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/mailbox"
 )
 
 // A Timer is made by [Mailbox.After]. It is safe for concurrent use.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/tandem-actors/tandem/cluster/internal/driver"
-	"github.com/tandem-actors/tandem/cluster/internal/engine"
-	"github.com/tandem-actors/tandem/cluster/internal/topic"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/topic"
 	"github.com/tandem-actors/tandem/internal/base/stopping"
 )
 

@@ -3,7 +3,7 @@
 // named context, because that name always means the package of the standard library.
 //
 // Each side is a pure state machine, without goroutines, clocks, locks or I/O. Its driver
-// (cluster/internal/driver) reports what the peer sent and what the local task does, and performs the actions
+// (internal/actor/driver) reports what the peer sent and what the local task does, and performs the actions
 // that the machine returns.
 //
 // A parent opens a context on an endpoint of another actor; a child runs the endpoint. Both sides use the
@@ -52,7 +52,7 @@
 //
 //  1. Add it to the end of the list in message.go, to state.go and machine.go, and its fields to wire.go.
 //  2. Run "go test ./context -rewrite", which updates the documents and names what is missing.
-//  3. Send and receive it in cluster/internal/driver/messages.go.
+//  3. Send and receive it in internal/actor/driver/messages.go.
 //  4. Raise currentVersions in transport/port_version.go. Send the message only from the next release on, because
 //     older nodes cannot read it.
 //

@@ -31,7 +31,7 @@ const (
 	Pong   // Answers a Ping.
 
 	// A value that does not fit into one frame travels ahead of its message, see
-	// cluster/internal/chunks. Only nodes that speak version 3 of the wire know these kinds.
+	// internal/actor/chunks. Only nodes that speak version 3 of the wire know these kinds.
 
 	Announce // A value of Size bytes will follow for this context.
 	Take     // Asks for parts of the value, up to Size bytes in total.
@@ -89,7 +89,7 @@ type Message struct {
 	Timeout  time.Duration    // Open, Call: the time that remains; 0 is no limit.
 	Trace    [25]byte         // Open, Call: the caller's span, see package telemetry.
 	Baggage  string           // Open, Call: the caller's W3C Baggage, 8192 bytes at most.
-	Turns    string           // Open, Call: the turns of mailboxes that wait for it; see cluster/internal/mailbox.
+	Turns    string           // Open, Call: the turns of mailboxes that wait for it; see internal/actor/mailbox.
 	Credit   uint64           // Open, Started: the first Grant; 0 is no limit.
 	Late     []byte           // Error: the result that a child returned although it was canceled.
 	Size     uint64           // Announce, Take, Refuse: a number of bytes.

@@ -12,23 +12,24 @@ import (
 const module = "github.com/tandem-actors/tandem"
 
 // library is what programs import, with the helpers below it.
-var library = []string{"internal/base", "identity", "fault", "telemetry", "context", "transport", "discovery", "journal", "worker", "cluster"}
+var library = []string{"internal/base", "identity", "fault", "telemetry", "context", "transport", "discovery", "journal", "worker", "internal/actor", "cluster"}
 
 // uses has one rule for each folder: the other folders that its packages may import. Tests may import more.
 var uses = map[string][]string{
-	"identity":      nil,
-	"telemetry":     nil,
-	"internal/base": {"identity", "fault", "telemetry", "transport"},
-	"worker":        {"internal/base", "telemetry"}, // Only otelworker needs the latter.
-	"fault":         {"internal/base", "identity"},
-	"context":       {"identity", "fault"},
-	"transport":     {"internal/base", "identity", "fault"},
-	"discovery":     {"internal/base", "identity", "fault"},
-	"journal":       {"internal/base", "identity", "fault"},
-	"cluster":       libraryAnd("internal/enroll"),
-	"clustertest":   libraryAnd("internal/simcluster", "internal/job", "internal/gateway", "internal/registrar"),
-	"builtin":       library,
-	"client":        libraryAnd("internal/job", "internal/gateway"),
+	"identity":       nil,
+	"telemetry":      nil,
+	"internal/base":  {"identity", "fault", "telemetry", "transport"},
+	"worker":         {"internal/base", "telemetry"}, // Only otelworker needs the latter.
+	"fault":          {"internal/base", "identity"},
+	"context":        {"identity", "fault"},
+	"transport":      {"internal/base", "identity", "fault"},
+	"discovery":      {"internal/base", "identity", "fault"},
+	"journal":        {"internal/base", "identity", "fault"},
+	"internal/actor": libraryAnd("internal/enroll"),
+	"cluster":        libraryAnd("internal/enroll"),
+	"clustertest":    libraryAnd("internal/simcluster", "internal/job", "internal/gateway", "internal/registrar"),
+	"builtin":        library,
+	"client":         libraryAnd("internal/job", "internal/gateway"),
 
 	"internal/serve":     library,
 	"internal/job":       library,
@@ -96,9 +97,9 @@ var owners = map[string][]string{
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/serve/web", "internal/gateway/backend", "internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/node/otelsetup", "worker/otelworker"},
 	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers"},
-	"go.opentelemetry.io/otel":          {"internal/base/canceltrace", "internal/registrar/dispatch", "internal/serve/web", "internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "cluster/internal/driver", "cluster/internal/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "cluster/internal/engine", "internal/base/attempts", "internal/job", "internal/job/pool/output"},
+	"go.opentelemetry.io/otel":          {"internal/base/canceltrace", "internal/registrar/dispatch", "internal/serve/web", "internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "internal/actor/driver", "internal/actor/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "internal/actor/engine", "internal/base/attempts", "internal/job", "internal/job/pool/output"},
 	"google.golang.org/protobuf":        {"internal/registrar/history/replica", "internal/testkit/otlpsink"},
-	"github.com/fxamacker/cbor":         {"cluster/internal/driver", "discovery", "fault", "internal/base/directory", "internal/base/goworker", "internal/base/lease", "internal/base/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
+	"github.com/fxamacker/cbor":         {"internal/actor/driver", "discovery", "fault", "internal/base/directory", "internal/base/goworker", "internal/base/lease", "internal/base/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
 	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/base/keys", "internal/node/otelsetup"},
 	"github.com/spf13/pflag":            {"internal/command/cli", "internal/command/settings", "internal/command/node"},
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},
@@ -112,7 +113,7 @@ var owners = map[string][]string{
 
 // pure lists the state machines, and impure what they may not import: they have
 // no clock, no lock and no wire.
-var pure = []string{"context", "cluster/internal/supervision", "internal/job/pool/scheduler", "internal/registrar/dispatch/order", "internal/registrar/dispatch/detector", "internal/registrar/dispatch/tree", "internal/base/spread"}
+var pure = []string{"context", "internal/actor/supervision", "internal/job/pool/scheduler", "internal/registrar/dispatch/order", "internal/registrar/dispatch/detector", "internal/registrar/dispatch/tree", "internal/base/spread"}
 
 var impure = []string{"context", "log/slog", "math/rand/v2", "net", "os", "sync", "sync/atomic"}
 

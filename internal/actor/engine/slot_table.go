@@ -1,0 +1,189 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/base/spread"
+)
+
+// ServeRuns adds the endpoints of package goworker, which the node answers for all its actors. owner gets the schedules
+// that these declare. It is called before Listen.
+func (n *Node) ServeRuns(realm, owner string, endpoints []driver.Endpoint) {
+	n.monitor.actor.endpoints = append(n.monitor.actor.endpoints, endpoints...)
+	n.declarer = &declarer{node: n, realm: realm, owner: owner, turn: make(chan struct{}, 1)}
+}
+
+// checkPolicy returns an error if a cannot have what e declares for runs.
+func (a *Actor) checkPolicy(e *driver.Endpoint) error {
+	p := e.Runs
+	if p == nil {
+		return nil
+	}
+	if e.LacksHandler {
+		return fmt.Errorf("%w: its handler is nil: pass a function to Serve", fault.ErrMisuse)
+	}
+	if p.Schedule != nil && lease.IsEntity(a.ID.Name) {
+		return fmt.Errorf("%w: an entity cannot declare a schedule: add one for its key with Func.Schedule", fault.ErrMisuse)
+	}
+	return p.Err
+}
+
+// Describe says how the endpoints of a do runs. a may be nil.
+func (a *Actor) Describe() goworker.Description {
+	if a == nil || a.endpoint(spread.Endpoint) != nil { // A pool has a queue of its own.
+		return nil
+	}
+	all := make(goworker.Description, len(a.endpoints))
+	for i := range a.endpoints {
+		e := &a.endpoints[i]
+		d := &goworker.Endpoint{IsTask: e.Task != nil, HasMailbox: e.Mailbox != nil, Grace: max(e.Grace, a.node.Cfg.CancelGrace)}
+		d.ArgumentHash = attempt.TypeHash(e.Argument)
+		d.Lane, _ = a.laneOf(e)
+		if e.Runs != nil {
+			d.IsDeclared, d.Defaults = true, e.Runs.Defaults
+			d.Prefetch = e.Runs.Prefetch
+		}
+		all[e.Name] = d
+	}
+	return all
+}
+
+// laneOf returns the name and the number of the slots for the runs of e, or zeros if these have no limit. A lane has the
+// name of its first endpoint.
+func (a *Actor) laneOf(e *driver.Endpoint) (name string, size int) {
+	hasLimit := func(e *driver.Endpoint) bool { return e.Runs != nil && e.Runs.Limit > 0 }
+	if hasLimit(e) {
+		return e.Name, e.Runs.Limit
+	}
+	if e.Mailbox == nil || e.Task != nil { // A task leaves its mailbox when it has started.
+		return "", 0
+	}
+	first := slices.IndexFunc(a.endpoints, func(other driver.Endpoint) bool {
+		return other.Mailbox == e.Mailbox && other.Task == nil && !hasLimit(&other)
+	})
+	return a.endpoints[first].Name, 1
+}
+
+// A SlotTable has the slots that managers of runs hold or wait for on a node; see package goworker.
+type SlotTable struct {
+	ReadAfter attempt.ReadAfter // It is set before the first actor starts.
+
+	node *Node
+	// expecting is the length of expected. While it is zero, a call pays for runs with one load.
+	expecting atomic.Int32
+
+	mu       sync.Mutex // Guards what follows, and what changes in each slot. It is locked before a mailbox.
+	open     int
+	lanes    map[laneKey]*lane // Only those in use.
+	expected map[callKey]*Slot // The slots whose calls have yet to arrive.
+
+	claimed map[identity.UUID]*Slot // The open slots whose calls have arrived, by run.
+}
+
+type laneKey struct {
+	actor *Actor
+	name  string
+}
+
+// A callKey identifies the call of a run.
+type callKey struct {
+	actor        *Actor
+	manager, run identity.UUID
+}
+
+// A lane is a semaphore. Its waiters get their slots in the order of arrival.
+type lane struct {
+	key   laneKey
+	taken chan struct{}
+	users int        // The slots that have a place in taken, or wait for one.
+	waits []*RunWait // The oldest first.
+}
+
+// Open returns a slot for an endpoint of a, which is not granted yet. The caller must close it. If a is nil or lacks the
+// endpoint, the slot has no limit, and the call gets the usual refusal.
+func (t *SlotTable) Open(a *Actor, endpoint string, manager identity.NodeID) (*Slot, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.open-serviceTasks >= t.node.Cfg.MaxTasks {
+		return nil, fmt.Errorf("%w: node %v has %d runs that work or wait", fault.ErrBusy, t.node.ID, t.open)
+	}
+	t.open++
+	s := &Slot{table: t, key: callKey{actor: a, manager: manager.UUID}, changed: make(chan struct{}, 1), progressed: make(chan struct{}, 1)}
+	if a != nil && a.endpoint(endpoint) != nil {
+		s.lane = t.join(a, a.endpoint(endpoint))
+	}
+	s.report.IsGranted = s.lane == nil
+	return s, nil
+}
+
+// join adds a user to the lane of e, and returns that lane or nil. t.mu is held.
+func (t *SlotTable) join(a *Actor, e *driver.Endpoint) *lane {
+	name, size := a.laneOf(e)
+	if size == 0 {
+		return nil
+	}
+	key := laneKey{a, name}
+	if t.lanes[key] == nil {
+		t.lanes[key] = &lane{key: key, taken: make(chan struct{}, size)}
+	}
+	t.lanes[key].users++
+	return t.lanes[key]
+}
+
+// leave takes s out of its lane, unless that has been done. t.mu is held.
+func (t *SlotTable) leave(s *Slot) {
+	l := s.lane
+	if l == nil {
+		return
+	}
+	s.lane = nil
+	if s.report.IsGranted {
+		<-l.taken
+	}
+	l.users--
+	if l.users == 0 {
+		delete(t.lanes, l.key)
+	}
+}
+
+// expect lets the call with the key of s find it. t.mu is held.
+func (t *SlotTable) expect(s *Slot) {
+	t.expected[s.key] = s
+	t.expecting.Store(int32(len(t.expected)))
+}
+
+// forget undoes expect and claim. A run that has returned to the queue may have a newer slot already. t.mu is held.
+func (t *SlotTable) forget(s *Slot) {
+	if t.claimed[s.key.run] == s {
+		delete(t.claimed, s.key.run)
+	}
+	if t.expected[s.key] == s {
+		delete(t.expected, s.key)
+		t.expecting.Store(int32(len(t.expected)))
+	}
+}
+
+// claim returns the slot that expects call, a task of a, or nil if that is no run.
+func (t *SlotTable) claim(a *Actor, call *driver.Child) *Slot {
+	if t.expecting.Load() == 0 {
+		return nil
+	}
+	caller := call.Peer()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.expected[callKey{a, caller.Node.UUID, caller.UUID}]
+	if s != nil {
+		t.forget(s)
+		s.call, t.claimed[s.key.run] = call, s
+	}
+	return s
+}
