@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/gateway/backend"
@@ -66,13 +67,13 @@ func New(cfg Config) (*Client, error) {
 // Named returns a portal to the actors with that name. It is for the methods of [cluster.Func]. Opening a task on it,
 // sending it, and its own Cancel and Wait fail with [cluster.ErrMisuse].
 func (c *Client) Named(name string) *cluster.Portal {
-	return runapi.Named(c.session, name).(*cluster.Portal)
+	return cluster.Internal(door.Key{}).Named(c.session, name)
 }
 
 // Entity returns a portal like that of [Client.Named], to the one actor with this kind and key; see
 // [cluster.Node.Entity]. It takes calls, runs and schedules. [cluster.Portal.WithArg] makes them fail with [cluster.ErrMisuse].
 func (c *Client) Entity(kind, key string) *cluster.Portal {
-	return runapi.Entity(c.session, kind, key).(*cluster.Portal)
+	return cluster.Internal(door.Key{}).Entity(c.session, kind, key)
 }
 
 // Close cancels the client's calls, and closes its connections. Runs go on. Open waits and later requests fail with

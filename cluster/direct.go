@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -49,11 +49,11 @@ func (n *Node) openDirect(ctx context.Context, ring *keys.Keyring, nodeKey *keys
 	if err := n.engine.Port.OpenDirect(cfg); err != nil {
 		return err
 	}
-	ends := tunneling.In(ctx)
+	ends := n.cfg.tunnels
 	if n.fabric.Uplink != nil {
 		ends = n.fabric.Uplink.Ends
 	}
-	tunneling.Attach(n.engine.Port, ends)
+	n.engine.Port.Internal(door.Key{}).AttachTunnels(ends)
 	return nil
 }
 

@@ -135,17 +135,6 @@ func serveRuns(n *Node) {
 	}))
 }
 
-// openLocalSlot implements [goworker.OpenLocal].
-func openLocalSlot(node any, ask goworker.Ask) (goworker.LocalSlot, error) {
-	n := node.(*Node).engine
-	slot, err := n.Slots.Open(n.Actor(ask.Actor), ask.Endpoint, n.ID.Node)
-	if err != nil {
-		return nil, err
-	}
-	slot.TryGrant()
-	return slot, nil
-}
-
 // serveSlot holds a slot for the opener of c, until that closes its stream.
 func serveSlot(ctx context.Context, n *engine.Node, c *slotStream, ask goworker.Ask) error {
 	slot, err := n.Slots.Open(n.Actor(ask.Actor), ask.Endpoint, c.Peer().Node)

@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/fabric"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
-	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -20,16 +19,6 @@ import (
 
 // Limit (go): Wait of `cluster.Start` for a server: {}. It fails with `ErrUnreachable`. Setting: the deadline of its `ctx`.
 const joinTimeout = 30 * time.Second
-
-func init() {
-	membership.TakeOver = func(node any) *membership.Uplink {
-		n := node.(*Node)
-		if n.fabric.Uplink != nil {
-			n.unfollowMachine()
-		}
-		return n.fabric.Uplink
-	}
-}
 
 // joinsServer reports whether Join is the address of a server, and not that of NATS.
 func (c Config) joinsServer() bool {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -161,17 +160,8 @@ func (r *Run[Ret]) request(ctx context.Context, op runapi.Op) *runRequest {
 
 // withCause gives r the cause of a cancel.
 func (r *runRequest) withCause(cause error) *runRequest {
-	r.Reason, r.Kill = reasonOf(cause)
+	r.Reason, r.Kill = driver.ReasonOf(cause)
 	return r
-}
-
-// reasonOf returns the text of the cause of a cancel, which may be empty, and whether it is a [Kill].
-func reasonOf(cause error) (reason string, isKill bool) {
-	c := driver.NewCancel(identity.ActorID{}, cause)
-	if c.Cause != nil {
-		reason = strings.ToValidUTF8(fmt.Sprintf("%.1024s", c.Cause.Error()), "\uFFFD") // Gateways refuse a longer one.
-	}
-	return reason, c.Kill
 }
 
 // RunInfo is the state of a run at one moment.

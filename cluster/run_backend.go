@@ -8,9 +8,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/entity"
-	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/journal"
@@ -24,20 +21,6 @@ const (
 	// backendSearchTimeout is how long a registrar may take to name the nodes that may have a backend.
 	backendSearchTimeout = 10 * time.Second
 )
-
-// init sets the functions by which internal packages do runs.
-func init() {
-	goworker.OpenLocal = openLocalSlot
-	runapi.Attach = attachBackends
-	runattempt.Decode = decodeResult
-	runapi.ReasonOf = reasonOf
-	runapi.Named = func(b runapi.Backend, name string) any { return clientPortal(b, &entity.Route{Name: name}) }
-	runapi.Entity = func(b runapi.Backend, kind, key string) any { return clientPortal(b, entity.To(kind, key)) }
-}
-
-func clientPortal(b runapi.Backend, r *entity.Route) *Portal {
-	return &Portal{client: &b, id: identity.ActorID{Name: r.Name}, route: r}
-}
 
 // isOfClient reports whether p is from package client. p may be nil.
 func (p *Portal) isOfClient() bool { return p != nil && p.client != nil }
@@ -61,17 +44,6 @@ type backends struct {
 type nodeBackend struct {
 	*Node
 	own *runapi.Backend // It may be nil.
-}
-
-// attachBackends implements [runapi.Attach]. During a drain, the node's own work may still wait for workers. Other nodes
-// must do that elsewhere.
-func attachBackends(node any, newBackend func(mayWait context.Context, isForMachines bool) runapi.Backend) error {
-	n := node.(*Node)
-	n.backends.own.Store(new(newBackend(context.Background(), false)))
-	mayWait, refuseWaiting := context.WithCancel(context.Background())
-	n.engine.OnDrain(refuseWaiting)
-	forOthers := nodeBackend{n, new(newBackend(mayWait, n.fabric.Keys != ""))}
-	return n.Offer(backendService, askBackend.Serve(forOthers.serve).WithCancelGrace(runapi.CancelGrace))
 }
 
 // serve carries out the request of another node.

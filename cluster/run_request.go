@@ -176,20 +176,11 @@ func (r *runRequest) sendForResult(ctx context.Context, into any) error {
 	if _, isNone := into.(*None); isNone || err != nil {
 		return err
 	}
-	if err := decodeResult(a.Result, into); err != nil {
+	if err := value.DecodeStored(a.Result, into); err != nil {
 		return badMessage(into, result, r.Endpoint, err)
 	}
 	portals.Each(into, func(p *Portal) { p.node = r.portal.node })
 	return nil
-}
-
-// decodeResult decodes the stored result of a run into a pointer.
-func decodeResult(stored []byte, into any) error {
-	payload, err := value.JSON(stored).Encode(false)
-	if err != nil {
-		return err
-	}
-	return value.Decode(payload, into, false, nil)
 }
 
 // readAfter implements [runattempt.ReadAfter] for the handlers of n.

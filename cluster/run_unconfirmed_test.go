@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 )
 
@@ -26,7 +27,7 @@ func TestQueue_saysAtItsDeadlineWhetherTheRunMayExist(t *testing.T) {
 	const send, id = cluster.Func[int, int]("send"), "3f2a91c4-0000-4000-8000-00000000000a"
 	synctest.Test(t, func(t *testing.T) {
 		for _, mayExist := range []bool{false, true} {
-			p := runapi.Named(new(awayBackend(mayExist)), "mailer").(*cluster.Portal)
+			p := cluster.Internal(door.Key{}).Named(new(awayBackend(mayExist)), "mailer")
 			if _, err := send.Queue(t.Context(), p, 1, cluster.RunOptions{ID: id[1:]}); !errors.Is(err, cluster.ErrMisuse) {
 				t.Errorf("with a part of an id: got %v, want ErrMisuse", err)
 			}

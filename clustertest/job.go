@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/gateway/backend"
@@ -43,7 +44,7 @@ func WithJob(ctx context.Context, j Job) (context.Context, *Recorder) {
 	id, caller := cmp.Or(j.ID, identity.New().String()), cmp.Or(j.Caller, "test")
 	a := &attempt.Attempt{
 		By: caller, Number: max(1, j.Attempt), Retries: max(0, j.Retries, j.Attempt-1), Tick: j.Tick, Report: r.report,
-		After: j.after(), ReadAfter: j.readAfter,
+		After: j.after(), ReadAfter: j.readAfter, Decode: value.DecodeStored,
 		TestCall: &attempt.Call{ID: id, Node: "test", Caller: caller, CallerID: id, Endpoint: j.Function},
 	}
 	ctx = context.WithValue(ctx, attempt.Key{}, a)
@@ -89,12 +90,12 @@ func (r Request) Decode(pointer any) error {
 
 // Named returns a portal whose requests go to r. It stands in for that of [cluster.Node.Named].
 func (r *Recorder) Named(name string) *cluster.Portal {
-	return runapi.Named(recording{to: r}, name).(*cluster.Portal)
+	return cluster.Internal(door.Key{}).Named(recording{to: r}, name)
 }
 
 // Entity returns a portal whose requests go to r. It stands in for that of [cluster.Node.Entity].
 func (r *Recorder) Entity(kind, key string) *cluster.Portal {
-	return runapi.Entity(recording{to: r}, kind, key).(*cluster.Portal)
+	return cluster.Internal(door.Key{}).Entity(recording{to: r}, kind, key)
 }
 
 // Queued returns the runs that were asked for, in order.

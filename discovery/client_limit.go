@@ -2,11 +2,7 @@ package discovery
 
 import (
 	"time"
-
-	"github.com/tandem-actors/tandem/internal/base/directory"
 )
-
-func init() { directory.MaxActors = maxActorsOf }
 
 // oldRegistrarTTL is how long a registrar's lower limit applies after its last acknowledgment. One that lags sends none.
 const oldRegistrarTTL = time.Minute
@@ -31,12 +27,4 @@ func (l *actorLimit) get() int {
 		return maxEntries
 	}
 	return oldMaxEntries
-}
-
-// maxActorsOf implements [directory.MaxActors].
-func maxActorsOf(client any) int {
-	c := client.(*Client)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.limit.get()
 }

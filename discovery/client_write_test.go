@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 func TestUnsent_isSentInBatches(t *testing.T) {
@@ -127,7 +128,7 @@ func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 		if err := n.Register(w.Context(), eve, nil); !errors.Is(err, fault.ErrMisuse) {
 			w.Errorf("Register under another name = %v, want %v", err, fault.ErrMisuse)
 		}
-		if got := maxActorsOf(n.Client); got != maxEntries {
+		if got := n.Client.Internal(door.Key{}).MaxActors(); got != maxEntries {
 			w.Errorf("the limit is %d, want %d", got, maxEntries)
 		}
 		n.mu.Lock()

@@ -2,12 +2,8 @@ package discovery
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"sync"
-
-	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // Registrars tell each other their version in kindState messages. It cannot be in memberlist's metadata, because
@@ -74,26 +70,4 @@ func (g *gossipGroup) releaseOf(id string) (version string, isKnown bool) {
 	defer g.releases.mu.Unlock()
 	version, isKnown = g.releases.byID[id]
 	return version, isKnown
-}
-
-func init() { release.OfNode = releaseOfNode }
-
-// releaseOfNode implements [release.OfNode]. It probes the node, whose answer has its version.
-func releaseOfNode(ctx context.Context, bus release.Bus, realm string, node identity.UUID) (string, error) {
-	s, err := newSubjects(realm)
-	if err != nil {
-		return "", err
-	}
-	data, err := bus.Request(ctx, s.Probe(node), (&message{Kind: kindProbe, Node: node}).Encode())
-	if err != nil {
-		return "", err
-	}
-	answer, err := decodeMessage(data)
-	if err != nil {
-		return "", err
-	}
-	if answer.Kind != kindAlive {
-		return "", fmt.Errorf("node %v answers a probe with kind %d", node, answer.Kind)
-	}
-	return answer.Update.Head.Release, nil
 }

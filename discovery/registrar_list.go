@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
 )
 
 // List returns the actors that q selects, sorted by name, node and uuid. It returns none once the registrar is
@@ -38,26 +37,6 @@ func (r *Registrar) Nodes() []NodeRecord {
 	r.onLoop(func() { records = r.core.nodes() })
 	slices.SortFunc(records, func(a, b NodeRecord) int { return compareNodes(a.Node, b.Node) })
 	return records
-}
-
-func init() { directory.HasLeft, directory.HeardAt = nodeHasLeft, nodeHeardAt }
-
-// nodeHeardAt implements [directory.HeardAt].
-func nodeHeardAt(registrar any, node identity.UUID) (at time.Time) {
-	r := registrar.(*Registrar)
-	r.onLoop(func() {
-		if inst := r.core.instances[node]; inst != nil {
-			at = earlierOf(inst.silentSince(), time.Now())
-		}
-	})
-	return at
-}
-
-// nodeHasLeft implements [directory.HasLeft].
-func nodeHasLeft(registrar any, node identity.UUID) (hasLeft bool) {
-	r := registrar.(*Registrar)
-	r.onLoop(func() { hasLeft = r.core.nodeItem(identity.NodeID{UUID: node}).State == directory.Left })
-	return hasLeft
 }
 
 // Known returns the nodes that are up, and their actors.

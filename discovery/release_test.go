@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -101,7 +102,7 @@ func TestReleaseOfNode_refusesAnAnswerOfAnotherKind(t *testing.T) {
 		if err != nil {
 			w.Fatal(err)
 		}
-		if _, err := releaseOfNode(w.Context(), w.attach(), "", other); err == nil || !strings.Contains(err.Error(), "kind") {
+		if _, err := Internal(door.Key{}).ReleaseOf(w.Context(), w.attach(), "", other); err == nil || !strings.Contains(err.Error(), "kind") {
 			w.Errorf("got %v, want an error about the kind", err)
 		}
 	})

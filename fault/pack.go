@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/joboutput"
 	"github.com/tandem-actors/tandem/internal/base/value"
-	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // Marshal encodes err for self, which returns it, in at most 64 KiB. If self relays an error, the
@@ -28,7 +28,7 @@ func (t *Types) Marshal(err error, self identity.ActorID) (data []byte) {
 			data = fit(p.pack(&Panic{Value: fmt.Sprintf("a method of the error of type %T", err)}, p.self, 0, false))
 		}
 	}()
-	printed, ok := err.(work.OutputError) //nolint:errorlint // Only the sender of the error wraps it so.
+	printed, ok := err.(joboutput.Error) //nolint:errorlint // Only the sender of the error wraps it so.
 	if ok {
 		err = printed.Err
 	}

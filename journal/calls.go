@@ -64,7 +64,7 @@ func sourceOf(r *Run) string {
 	return spread.OwnerOf(r.By) + "\n" + actorname.WithoutKey(r.Actor.Name) + "\n" + r.Endpoint
 }
 
-// reportCall implements [work.ReportCall]. It shortens the record of a failed call, and queues it for deliverCalls.
+// reportCall shortens the record of a failed call, and queues it for deliverCalls.
 func (n *Node) reportCall(r *RunRecord) {
 	r.trim()
 	r.Fit(n.bus.MaxPayload() / 2)

@@ -55,7 +55,7 @@ type Node struct {
 	subjects  subjects
 	ring      eventRing
 	running   func(limit int) (oldest []Event, total int)
-	search    contextSearch      // See [work.SetSearch]. It may be nil.
+	search    contextSearch      // It may be nil.
 	waiting   func() []work.Item // Lists the jobs that wait for a worker. It may be nil.
 	published atomic.Uint64      // The number of the last published event. Only Publish sets it.
 	unflushed atomic.Int64       // Bytes that may not have reached the broker.
@@ -72,13 +72,13 @@ type Node struct {
 	listing   listing
 
 	calls     callBox                                     // The failed calls that no registrar has yet.
-	isPrivate atomic.Pointer[func(identity.ActorID) bool] // See [work.AddPrivate].
-	callers   func(actor string) *calls.Counts            // See [calls.Serve]. It may be nil.
+	isPrivate atomic.Pointer[func(identity.ActorID) bool] // Whether an actor keeps its jobs out of the history.
+	callers   func(actor string) *calls.Counts            // It may be nil.
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]poolSource
 	runs  RunKeeper // Nil if the node keeps no runs.
-	queue any       // See [work.Queue].
+	queue any       // The client of the queue, whose package imports this one.
 	// ballots has a channel for each claim that waits for votes, by its Attempt. It is nil until the first claim.
 	ballots map[identity.UUID]chan Vote
 }

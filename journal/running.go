@@ -11,7 +11,7 @@ import (
 // This file finds the running work that a registrar asks a node for. A full node that described all its contexts would
 // not answer within locateWait, and then nobody could cancel its work. So a node filters its contexts first.
 
-// contextSearch is the type of the function that [work.SetSearch] takes.
+// A contextSearch describes the oldest running contexts that pass a filter, and counts all that pass it.
 type contextSearch = func(limit int, wants work.Filter) (oldest []Event, total int)
 
 // runningWhere describes the oldest running contexts that pass the filter, as many as fit into an answer, and counts

@@ -1,84 +1,18 @@
 package journal
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // This file has the search for all work that runs or waits; see package work.
 
-func init() {
-	work.CancelSpan = func(cancel any) *[25]byte {
-		c, _ := cancel.(*KeptCancel)
-		return &c.span
-	}
-	work.Trim = func(record any) {
-		r, _ := record.(*RunRecord)
-		r.trim()
-	}
-	work.Queue = func(node any, create func(bus any, realm string) any) any {
-		n, _ := node.(*Node)
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if n.queue == nil {
-			n.queue = create(n.bus, n.realm)
-		}
-		return n.queue
-	}
-	work.Transfers = func(node any) *lag.Meter {
-		n, _ := node.(*Node)
-		return &n.transfers
-	}
-	work.Find = func(ctx context.Context, node any, owner string) (work.List, error) {
-		n, _ := node.(*Node)
-		return n.findWork(ctx, owner)
-	}
-	work.SetWaiting = func(node any, waiting func() []work.Item) {
-		n, _ := node.(*Node)
-		n.waiting = waiting
-	}
-	work.SetSearch = func(node, search any) {
-		n, _ := node.(*Node)
-		n.search, _ = search.(contextSearch)
-	}
-	work.ReportCall = func(node, record any) {
-		n, _ := node.(*Node)
-		r, _ := record.(*RunRecord)
-		n.reportCall(r)
-	}
-	work.DropCall = func(node any) {
-		n, _ := node.(*Node)
-		n.calls.Drop()
-	}
-	work.SaveTails = func(ctx context.Context, node any, report []byte) error {
-		n, _ := node.(*Node)
-		_, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), n.encode(&batch{Tails: report}))
-		return err
-	}
-	work.AddPrivate = func(node any, isPrivate func(identity.ActorID) bool) {
-		n, _ := node.(*Node)
-		earlier := n.isPrivate.Load()
-		either := func(a identity.ActorID) bool { return isPrivate(a) || earlier != nil && (*earlier)(a) }
-		n.isPrivate.Store(&either)
-	}
-}
-
 // maxWork is how many items a registrar's answer has at most. The decoder takes no longer array.
 const maxWork = 2 * maxBatch
-
-// findWork implements [work.Find].
-func (n *Node) findWork(ctx context.Context, owner string) (list work.List, err error) {
-	if err := n.askAndRetry(ctx, n.subjects.work(), owner, &list); err != nil {
-		return work.List{}, fmt.Errorf("ask a registrar what runs and waits: %w", err)
-	}
-	return list, nil
-}
 
 // answerWork fills b with the contexts and the waiting jobs of owner at this node, or with those of everyone.
 func (n *Node) answerWork(owner string, b *batch) {
@@ -118,7 +52,7 @@ func halveItems(list *work.List) {
 	list.More = true
 }
 
-// serveWork answers the request of findWork.
+// serveWork answers the request of FindWork.
 func (l *Locator) serveWork(request []byte) []byte {
 	var owner string
 	if decoder.Unmarshal(request, &owner) != nil || len(owner) > identity.MaxName {

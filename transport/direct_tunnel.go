@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/tunneling"
 )
 
@@ -15,13 +16,16 @@ import (
 // tunnelDialTimeout is how long a node may look for a tunnel to one peer.
 const tunnelDialTimeout = 15 * time.Second
 
-func init() {
-	tunneling.Attach = func(port any, ends tunneling.Ends) { port.(*Port).attachTunnels(ends) }
-}
+// Internal is the door for the other packages of Tandem. Programs cannot call it.
+func (p *Port) Internal(door.Key) portDoor { return portDoor{p} }
 
-// attachTunnels implements [tunneling.Attach]. It keeps ends for later dials and, if they listen, admits each tunnel as
-// a direct connection.
-func (p *Port) attachTunnels(ends tunneling.Ends) {
+// A portDoor has what internal packages need of a port.
+type portDoor struct{ port *Port }
+
+// AttachTunnels keeps ends for later dials and, if they listen, admits each tunnel as a direct connection. The port must
+// have direct connections.
+func (pd portDoor) AttachTunnels(ends tunneling.Ends) {
+	p := pd.port
 	p.mu.Lock()
 	d := p.direct
 	d.tunnels = ends

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -33,7 +34,7 @@ func (c *overheard) Write(data []byte) (int, error) {
 
 // listenForTunnels returns the function that gives a tunnel to e.
 func listenForTunnels(e *end) (admit func(net.Conn)) {
-	tunneling.Attach(e.Port, tunneling.Ends{Listen: func(_ identity.UUID, f func(net.Conn)) { admit = f }})
+	e.Port.Internal(door.Key{}).AttachTunnels(tunneling.Ends{Listen: func(_ identity.UUID, f func(net.Conn)) { admit = f }})
 	return admit
 }
 
@@ -47,7 +48,7 @@ func TestDirect_takesATunnelWhereNoPortAnswers(t *testing.T) {
 		c.open(nil)
 		from, to := c.ends[1-server], c.ends[server]
 		admit, tunnels := listenForTunnels(to), make(chan *overheard, 100)
-		tunneling.Attach(from.Port, tunneling.Ends{Dial: func(context.Context, identity.UUID) (net.Conn, error) {
+		from.Port.Internal(door.Key{}).AttachTunnels(tunneling.Ends{Dial: func(context.Context, identity.UUID) (net.Conn, error) {
 			near, far := net.Pipe()
 			tunnel := &overheard{Conn: near}
 			tunnels <- tunnel

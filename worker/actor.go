@@ -14,9 +14,6 @@ var errActorSend = errors.New("send: the endpoint of an actor has no Job to send
 
 // actorJob returns a new Job for the endpoint of an actor that runs in ctx, or nil. That Job has no conn.
 func actorJob(ctx context.Context) *Job {
-	if attempt.CallOf == nil {
-		return nil
-	}
 	call := attempt.CallOf(ctx)
 	if call == nil {
 		return nil

@@ -102,7 +102,7 @@ func readAfter(ctx context.Context, part string, next func() any) error {
 	}
 	read, decode := attempt.ReadAfter(j.getAfter), json.Unmarshal
 	if a := attempt.Of(ctx); a != nil && a.ReadAfter != nil {
-		read, decode = a.ReadAfter, attempt.Decode
+		read, decode = a.ReadAfter, a.Decode
 	}
 	for count := 0; ; {
 		page, err := read(ctx, part, count)

@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/attempts"
 	"github.com/tandem-actors/tandem/internal/base/calls"
-	"github.com/tandem-actors/tandem/internal/base/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -172,7 +172,7 @@ func (j *Job) recordCancel(cause error) {
 			c.Canceller = j.node.ID()
 		}
 	}
-	tracer, traced := canceltrace.Of(j.node), *c // Other jobs may share c.
+	tracer, traced := j.node.Internal(door.Key{}).CancelTracer(), *c // Other jobs may share c.
 	defer tracer.Open(j.ctx, &traced, telemetry.ScopeContext)()
 	tracer.Apply(&traced, telemetry.Inject(j.ctx).SpanContext(),
 		telemetry.KeyActorID.String(j.ID.String()), telemetry.KeyRPCMethod.String(j.Actor+"/"+j.Endpoint))

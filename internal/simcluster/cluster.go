@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lease"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -153,7 +153,7 @@ func (c *Cluster) Start(cfg cluster.Config) *cluster.Node {
 	m := c.find(bus)
 	m.node, m.manager = n, manager
 	m.stopRuns = sync.OnceFunc(func() { manager.Stop(cluster.ErrClosed) })
-	work.BeforeClose(n, func() { // The test may close the node itself.
+	n.Internal(door.Key{}).BeforeClose(func() { // The test may close the node itself.
 		c.mu.Lock()
 		isKilled := m.killed
 		c.mu.Unlock()

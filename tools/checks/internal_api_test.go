@@ -132,8 +132,11 @@ func countExports(f *ast.File) (count int) {
 	return count
 }
 
-// isPublicFunc reports whether fn is exported, and also its receiver's type if it is a method.
+// isPublicFunc reports whether users can call fn.
 func isPublicFunc(fn *ast.FuncDecl) bool {
+	if isDoor(fn) {
+		return false
+	}
 	if fn.Recv != nil {
 		for n := range ast.Preorder(fn.Recv.List[0].Type) {
 			if typeName, ok := n.(*ast.Ident); ok {

@@ -10,17 +10,10 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-func init() { attempt.CallOf = callOf }
+var _ attempt.Endpoint = (*Child)(nil)
 
-// callOf implements [attempt.CallOf]. It works on demand, so that other calls do not pay for it.
-func callOf(ctx context.Context) *attempt.Call {
-	s := Running(ctx)
-	if s == nil {
-		if a := attempt.Of(ctx); a != nil {
-			return a.TestCall
-		}
-		return nil
-	}
+// DescribeCall implements [attempt.Endpoint].
+func (s *Child) DescribeCall(ctx context.Context) *attempt.Call {
 	c := &attempt.Call{
 		ID: s.ID().String(), Node: s.Me().Node.Name, Caller: s.Peer().Name, CallerID: s.Peer().UUID.String(),
 		Baggage: telemetry.InjectBaggage(ctx), MaxBytes: s.host.Cfg.MaxMessage, Endpoint: s.Endpoint(),

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
 	"github.com/tandem-actors/tandem/internal/actor/stacks"
+	"github.com/tandem-actors/tandem/internal/base/joboutput"
 	"github.com/tandem-actors/tandem/internal/base/value"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal"
@@ -312,7 +313,7 @@ func (s *Child) sendError(err error, late []byte) {
 	}
 	s.mu.Lock()
 	if s.output != nil {
-		err = work.OutputError{Err: err, Output: *s.output}
+		err = joboutput.Error{Err: err, Output: *s.output}
 	}
 	s.mu.Unlock()
 	box := s.host.Marshal(err, s.Me())
@@ -332,14 +333,13 @@ func (s *Child) sendError(err error, late []byte) {
 	}
 }
 
-// init sets [work.ReportOutput]. The side keeps the text for sendError.
-func init() {
-	work.ReportOutput = func(ctx context.Context, text string) {
-		if s, ok := ctx.Value(endpointKey{}).(*Child); ok {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.output = &text
-		}
+// ReportOutput says what the job of the endpoint that runs in ctx has printed last. If the endpoint fails, its caller
+// finds text in the field Output of the error.
+func ReportOutput(ctx context.Context, text string) {
+	if s := Running(ctx); s != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.output = &text
 	}
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/joboutput"
 	"github.com/tandem-actors/tandem/internal/base/spread"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -97,7 +97,7 @@ type owner interface {
 // the job's output. If that is not enough, it encodes a [*fault.TooLarge] instead.
 func (h *Host) Marshal(err error, me identity.ActorID) []byte {
 	box := h.Cfg.Types.Marshal(err, me)
-	if printed, ok := err.(work.OutputError); ok && len(box) > h.maxPayload() { //nolint:errorlint // It is never wrapped.
+	if printed, ok := err.(joboutput.Error); ok && len(box) > h.maxPayload() { //nolint:errorlint // It is never wrapped.
 		box = h.Cfg.Types.Marshal(printed.Err, me)
 	}
 	if limit := h.maxPayload(); len(box) > limit {

@@ -38,7 +38,7 @@ type inbox struct {
 	parked  bool          // A reader waits, or is about to.
 	wake    chan struct{} // A token wakes one reader, and closing it wakes all. park creates it.
 	slab    []byte        // The memory from which copy allocates.
-	sink    func([]byte)  // If not nil, it gets the payloads instead; see work.Divert.
+	sink    func([]byte)  // If not nil, it gets the payloads instead; see Divert.
 
 	large     int    // Bytes of the large values that no reader has taken.
 	postponed func() // Called when a reader takes a large value; see Postpone.

@@ -7,6 +7,7 @@ import (
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
+	"github.com/tandem-actors/tandem/internal/base/attempt"
 )
 
 // A scope is the ctx of an endpoint or of an opener's block. It is stored in its side, so that Self and Current
@@ -26,7 +27,7 @@ type ActorKey struct{}
 type CurrentKey struct{}
 
 // endpointKey is the key of the *Child whose endpoint runs in a ctx, also within blocks that it has opened.
-type endpointKey struct{}
+type endpointKey = attempt.EndpointKey
 
 // Deadline implements [context.Context]. An endpoint has the deadline of its opener, although its
 // own timer runs a Heartbeat longer.

@@ -15,9 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/nurseries"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
-	"github.com/tandem-actors/tandem/internal/base/calls"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lease"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -99,8 +98,8 @@ func (n *Node) Listen(b transport.Bus, port transport.PortConfig) (err error) {
 	n.Observer.Journal.Direct, n.Observer.Journal.Requests = n.Port.Direct, n.runningRequests
 	n.Observer.Journal.Callees = n.callees
 	n.Observer.Journal.IsService = n.isUnlisted
-	work.SetSearch(n.Observer.Journal, n.describeRunning)
-	calls.Serve(n.Observer.Journal, n.CallersOf)
+	n.Observer.Journal.Internal(door.Key{}).SetSearch(n.describeRunning)
+	n.Observer.Journal.Internal(door.Key{}).SetCallers(n.CallersOf)
 	return n.Observer.Journal.Serve(b, port.Realm, n.oldest)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/value"
 )
 
 // progressPause is the shortest time between two reports that have only new progress.
@@ -201,7 +202,7 @@ func inSlot[P driver.Peer](s *Slot, endpoint func(context.Context, P, []byte) ([
 		a := s.attempt
 		run := &runContext{Context: ctx, slot: s, attempt: attempt.Attempt{
 			Run: a.Run, By: s.call.Peer().Name, Number: a.Number, Retries: a.Retries, Tick: a.Tick, After: a.After, Report: s.setProgress,
-			Awaited: a.Awaited, ReadAfter: s.table.ReadAfter,
+			Awaited: a.Awaited, ReadAfter: s.table.ReadAfter, Decode: value.DecodeStored,
 		}}
 		run.attempt.OnReturn = run.noteReturn
 		// The gate of a term may still hold the call back or refuse it, so its guard begins the run.

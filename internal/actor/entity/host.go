@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/mailbox"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/value"
@@ -226,7 +226,7 @@ func (h *Host) isFull() bool {
 	if len(h.entities) < oldMaxEntities {
 		return false
 	}
-	return len(h.entities) >= maxEntities || directory.MaxActors(h.node.Registry) < maxEntities
+	return len(h.entities) >= maxEntities || h.node.Registry.Internal(door.Key{}).MaxActors() < maxEntities
 }
 
 // refusesStarts reports whether the node starts no entity. While it drains, it starts only those that its work needs.

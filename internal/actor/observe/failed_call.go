@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/calls"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -50,7 +50,7 @@ func (o *Observer) AdmitCall(call *journal.Run, err error) bool {
 	isAllowed := o.failed.limiter.Allow(f, call.Ended)
 	o.failed.mu.Unlock()
 	if !isAllowed {
-		work.DropCall(o.Journal)
+		o.Journal.Internal(door.Key{}).DropCall()
 	}
 	return isAllowed
 }
@@ -59,7 +59,7 @@ func (o *Observer) AdmitCall(call *journal.Run, err error) bool {
 // connects.
 func (o *Observer) HideCalls() {
 	o.isPrivate = true
-	work.AddPrivate(o.Journal, func(identity.ActorID) bool { return true })
+	o.Journal.Internal(door.Key{}).AddPrivate(func(identity.ActorID) bool { return true })
 }
 
 // ReportCall sends the history the record of a call in ctx that has failed with err. The record has no arguments. t is nil
@@ -87,5 +87,5 @@ func (o *Observer) ReportCall(ctx context.Context, t *Trail, call *journal.Run, 
 	if span.IsSampled() {
 		r.Options = []byte(`{"trace":"` + span.TraceID().String() + `"}`)
 	}
-	work.ReportCall(o.Journal, r)
+	o.Journal.Internal(door.Key{}).ReportCall(r)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -84,9 +84,9 @@ func Of(n *engine.Node, lister Lister) *Hub {
 // maintain applies the timeouts until the hub is closed.
 func (h *Hub) maintain() {
 	defer h.running.Wait()
-	known := directory.Incarnation(h.node.Registry)
+	known := h.node.Registry.Internal(door.Key{}).Incarnation()
 	for sleep.For(h.ctx, tick) == nil && !h.node.IsClosed() {
-		incarnation := directory.Incarnation(h.node.Registry)
+		incarnation := h.node.Registry.Internal(door.Key{}).Incarnation()
 		h.mu.Lock()
 		for _, p := range h.publishers {
 			p.expire()

@@ -30,6 +30,3 @@ type Awaited struct {
 
 // A ReadAfter returns some lines of the answer of [AfterPath], after the first from.
 type ReadAfter func(ctx context.Context, part string, from int) ([]byte, error)
-
-// Decode reads a stored result as package cluster does. It is nil in a program without that package.
-var Decode func(result []byte, into any) error

@@ -19,6 +19,7 @@ type Attempt struct {
 
 	Awaited   *Awaited // Nil if After is.
 	ReadAfter ReadAfter
+	Decode    func(result []byte, into any) error // For what ReadAfter returns. Workers do not link the decoder of actors.
 
 	Facts Facts
 	// OnReturn adds to Facts how the handler has returned. A pool sets it to nil, and reports what its worker has done.
@@ -54,8 +55,25 @@ type Call struct {
 	MaxBytes                   int
 }
 
-// CallOf returns the call whose handler runs in ctx, or nil. It is itself nil in a program without package cluster.
-var CallOf func(ctx context.Context) *Call
+// EndpointKey is the context key of the side whose endpoint runs in a ctx, also within blocks that it has opened.
+type EndpointKey struct{}
+
+// An Endpoint is the value of [EndpointKey]. Package worker must not link the library of actors, so it knows only this.
+type Endpoint interface {
+	// DescribeCall works on demand, so that other calls do not pay for it.
+	DescribeCall(ctx context.Context) *Call
+}
+
+// CallOf returns the call whose handler runs in ctx, or nil.
+func CallOf(ctx context.Context) *Call {
+	if e, ok := ctx.Value(EndpointKey{}).(Endpoint); ok {
+		return e.DescribeCall(ctx)
+	}
+	if a := Of(ctx); a != nil {
+		return a.TestCall
+	}
+	return nil
+}
 
 // A Hint is an error that says whether and when its run should be retried.
 type Hint interface {

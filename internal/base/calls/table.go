@@ -1,7 +1,6 @@
 package calls
 
 import (
-	"context"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -30,14 +29,6 @@ type Counts struct {
 	Rows      []Row `cbor:"1,keyasint,omitempty"`
 	IsPartial bool  `cbor:"2,keyasint,omitempty"` // The table was full, so calls may be missing.
 }
-
-// Package journal sets these functions, because it exports no new names.
-var (
-	// Serve gives a *journal.Node the function that answers Ask. It must be called before the node is served.
-	Serve func(node any, of func(actor string) *Counts)
-	// Ask has a *journal.Collector ask a node for the counts of an actor. They are nil if the node is too old to count.
-	Ask func(ctx context.Context, collector any, node identity.UUID, actor string) (*Counts, error)
-)
 
 // A Table counts the calls of the current period, and keeps those of the one before. The entities of a kind count as one
 // actor, and so do the callers with one owner. The zero value is ready. A Table is not safe for concurrent use.

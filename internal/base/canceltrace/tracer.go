@@ -55,9 +55,6 @@ type wave struct {
 	request telemetry.Carrier
 }
 
-// Of returns the Tracer of a *cluster.Node. Package cluster sets it.
-var Of func(node any) *Tracer
-
 // New returns the Tracer of the node with that name. It makes at most limit spans for each cancel.
 func New(provider trace.TracerProvider, node string, limit int64) *Tracer {
 	return &Tracer{tracer: provider.Tracer(telemetry.Instrumentation), node: node, limit: limit}

@@ -2,9 +2,6 @@ package goworker
 
 import "context"
 
-// OpenLocal returns a slot at an actor of node, a *cluster.Node, for the manager on that node. Package cluster sets it.
-var OpenLocal func(node any, ask Ask) (LocalSlot, error)
-
 // A LocalSlot is what [SlotEndpoint] serves, without the stream. Only Serve blocks.
 type LocalSlot interface {
 	// Serve waits for the grant, and passes new reports to send, until ctx is done or the node closes.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/tandem-actors/tandem/identity"
 )
 
 // Version is the version of this source. The Makefile reads it here. Files that must repeat it are listed in
@@ -74,7 +72,3 @@ func TooOld(process string) error {
 type Bus interface {
 	Request(ctx context.Context, subject string, data []byte) ([]byte, error)
 }
-
-// OfNode asks a node for its version, which is empty before 0.4.0. Only our commands need that, so package discovery
-// sets this function instead of exporting it.
-var OfNode func(ctx context.Context, bus Bus, realm string, node identity.UUID) (string, error)

@@ -26,18 +26,6 @@ type Backend interface {
 	Try(ctx context.Context, r Request) Answer
 }
 
-// Package cluster sets these functions. node is a *cluster.Node, and a portal is a *cluster.Portal.
-var (
-	// Attach lets node carry out its requests, and those of nodes without a backend. When its mayWait is done, a backend
-	// refuses the calls that wait for a worker. isForMachines says that the senders may have fewer rights than node.
-	Attach func(node any, newBackend func(mayWait context.Context, isForMachines bool) Backend) error
-	// ReasonOf returns the text of the cause of a cancel, and whether it is a kill.
-	ReasonOf func(cause error) (reason string, isKill bool)
-	// Named and Entity return portals that have no node, and send all their requests to b.
-	Named  func(b Backend, name string) (portal any)
-	Entity func(b Backend, kind, key string) (portal any)
-)
-
 // An Op is what a request does.
 type Op string
 

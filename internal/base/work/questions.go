@@ -13,11 +13,3 @@ type HistoryQuestion[Query, Hash any] struct {
 	// Stored says that the node knows runs that have no node. Registrars of release 0.4 need it.
 	Stored bool `cbor:"4,keyasint,omitempty"`
 }
-
-// These functions return an encoded answer that gives why as a doubt, so that the sender does not take it for "not found".
-var (
-	// HistoryRefusal refuses a [HistoryQuestion].
-	HistoryRefusal func(why string) []byte
-	// ExplainRefusal refuses to explain an id.
-	ExplainRefusal func(why string) []byte
-)

@@ -18,6 +18,3 @@ func ServiceUUID(node identity.UUID, name string) identity.UUID {
 	sum := sha256.Sum256(append(node[:], name...))
 	return identity.UUID(sum[:])
 }
-
-// CancelSpan returns the address of the span in a *journal.KeptCancel. Package journal sets it.
-var CancelSpan func(cancel any) *[25]byte

@@ -19,17 +19,3 @@ func StopID(node identity.UUID) identity.UUID {
 	sum := sha256.Sum256(append([]byte("stop of "), node[:]...))
 	return identity.UUID(sum[:])
 }
-
-// BeginStop tells a *cluster.Node that it will be closed, so that Close also returns the failures of actors that end until
-// then. Package cluster sets it.
-var BeginStop func(node any)
-
-// BeforeClose makes the Close of a *cluster.Node call f first. It must be called before the node is shared. Package
-// cluster sets it.
-var BeforeClose func(node any, f func())
-
-// SetCordoned tells a *cluster.Node whether to leave new entities to other nodes. Package cluster sets it.
-var SetCordoned func(node any, isCordoned bool)
-
-// IsCordoned returns what [SetCordoned] has last told a *cluster.Node. Package cluster sets it.
-var IsCordoned func(node any) bool

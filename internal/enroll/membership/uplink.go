@@ -55,10 +55,6 @@ type Uplink struct {
 	stop  context.CancelFunc // Ends the goroutines. It is nil before the first node.
 }
 
-// TakeOver returns the uplink of a *cluster.Node, or nil if it has none. From then on the caller describes the node to the
-// servers, and closes it if its machine is removed. Package cluster sets this function.
-var TakeOver func(node any) *Uplink
-
 // Dial joins the cluster of a server, and waits for that until the deadline of ctx. The caller must close the result.
 func Dial(ctx context.Context, r Request) (*Uplink, error) {
 	deadline, _ := ctx.Deadline()

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
@@ -31,7 +32,7 @@ const answerTimeout = 20 * time.Second
 
 // Attach lets n, which has a manager of runs, carry out its own requests and those of other nodes.
 func Attach(n *cluster.Node) error {
-	return runapi.Attach(n, func(mayWait context.Context, isForMachines bool) runapi.Backend {
+	return n.Internal(door.Key{}).AttachBackends(func(mayWait context.Context, isForMachines bool) runapi.Backend {
 		local := gateway.ForPrograms(mayWait, n)
 		return nodeBackend{Backend{client.ForPrograms(local), local}, n, isForMachines}
 	})

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -95,7 +96,7 @@ func (t *try) passCancel(ctx, request context.Context, ids <-chan string, abort 
 	select {
 	case <-grace.Done():
 	case id := <-ids:
-		reason, isKill := runapi.ReasonOf(context.Cause(ctx))
+		reason, isKill := driver.ReasonOf(context.Cause(ctx))
 		_, _ = t.gw.CancelID(grace, id, gateway.Why{Reason: reason, Kill: isKill}) // If it fails, abort cancels the work.
 		<-grace.Done()
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
@@ -149,7 +150,7 @@ func (s *Server) cancelCall(x *exchange, m *envelope) {
 	if !telemetry.Inject(ctx).IsZero() { // Otherwise the cancel joins the trace of the call.
 		c := cluster.Canceled{Canceller: identity.ActorID{Name: web.Caller(ctx), UUID: id, Node: x.node.ID().Node}, Cause: cause, Kill: kill}
 		var end func()
-		ctx, end = canceltrace.Of(x.node).Begin(ctx, c, "")
+		ctx, end = x.node.Internal(door.Key{}).CancelTracer().Begin(ctx, c, "")
 		defer end()
 		c.Wave, c.Span = canceltrace.From(ctx).Step(telemetry.ScopeContext)
 		local = &c

@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/base/release"
@@ -94,7 +96,7 @@ func (c *Callers) Check(ctx context.Context, node identity.NodeID) error {
 	}
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
-	version, err := release.OfNode(ctx, c.Bus, c.Realm, node.UUID)
+	version, err := discovery.Internal(door.Key{}).ReleaseOf(ctx, c.Bus, c.Realm, node.UUID)
 	if err == nil && !release.HasServices(version) {
 		return release.TooOld("the command or gateway " + node.Name)
 	}

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/value"
-	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 // This file is the sender's side of a [Value].
@@ -106,7 +106,7 @@ func (v *Value) collect(ctx context.Context, s Sender) error {
 	var unacked atomic.Int64
 	ackDue := make(chan struct{}, 1)
 	// Divert passes the stream's messages to the callback. Each call of ack lets the peer send one more.
-	ack := work.Divert(ctx, func(payload []byte) {
+	ack := driver.Divert(ctx, func(payload []byte) {
 		if isLast := v.add(payload); unacked.Add(1) >= int64(inFlight.Size/2) || isLast {
 			chans.Signal(ackDue)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -87,7 +88,7 @@ func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 	if err != nil {
 		return List{}, err
 	}
-	found, err := work.Find(ctx, n.Journal(), q.By)
+	found, err := n.Journal().Internal(door.Key{}).FindWork(ctx, q.By)
 	switch {
 	case ctx.Err() != nil:
 		return List{}, context.Cause(ctx)

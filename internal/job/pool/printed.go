@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/base/process"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
 )
@@ -107,6 +107,6 @@ func (p *Pool) ServeOutput(ctx context.Context, c *jobs.Watcher) error {
 // history.
 func (p *Pool) reportOutput(j *job) {
 	if text := j.printed.Last(); text != "" && p.KeepsHistory() {
-		work.ReportOutput(j.ctx, text)
+		driver.ReportOutput(j.ctx, text)
 	}
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -33,7 +33,7 @@ func (c *Cancel) KeptFor(node identity.NodeID) journal.KeptCancel {
 		ID: c.ID, Node: node, Run: c.Run, Batch: c.Batch, Owner: c.Owner,
 		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces,
 	}
-	*work.CancelSpan(&kept) = c.Span
+	*journal.Internal(door.Key{}).CancelSpan(&kept) = c.Span
 	return kept
 }
 
@@ -41,7 +41,7 @@ func (c *Cancel) KeptFor(node identity.NodeID) journal.KeptCancel {
 func FromKept(c *journal.KeptCancel) *Cancel {
 	return &Cancel{
 		ID: c.ID, Run: c.Run, Batch: c.Batch, Owner: c.Owner,
-		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces, Span: *work.CancelSpan(c),
+		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces, Span: *journal.Internal(door.Key{}).CancelSpan(c),
 	}
 }
 

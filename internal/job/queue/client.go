@@ -11,11 +11,11 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -248,7 +248,7 @@ func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 
 // Fit applies the limits of the history to r, and makes it fit into a request.
 func (c *Client) Fit(r *journal.RunRecord) {
-	work.Trim(r)
+	journal.Internal(door.Key{}).Trim(r)
 	r.Fit(c.Bus.MaxPayload() - 2*MaxInline)
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -42,7 +42,7 @@ type Call struct {
 // KeepIfFailed sends a record of call to the history if end is a failure. It does not wait for the record to be stored.
 func (c Client) KeepIfFailed(call Call, end *job.End) {
 	if state := stateOfCall(call.Job, end); state != "" {
-		work.ReportCall(c.Node.Journal(), call.record(state, end))
+		c.Node.Journal().Internal(door.Key{}).ReportCall(call.record(state, end))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -27,7 +28,7 @@ func (c Client) beginAs(ctx context.Context, request Cancellation, scope string)
 	if request.Reason != "" {
 		why.Cause = errors.New(request.Reason)
 	}
-	return canceltrace.Of(c.Node).Begin(ctx, why, scope)
+	return c.Node.Internal(door.Key{}).CancelTracer().Begin(ctx, why, scope)
 }
 
 // stamp completes a cancel for the registrars. It gets an id of its own, and the wave and the span of the cancel that

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -110,7 +111,7 @@ func (c Client) Reached(ctx context.Context, targets []journal.Target) (reached 
 	}
 	var found work.List
 	if slices.ContainsFunc(targets, journal.Target.IsRequest) { // A request does not say which actor it is for.
-		found, err = work.Find(ctx, c.Node.Journal(), job.Owner(grant.Of(ctx).Caller))
+		found, err = c.Node.Journal().Internal(door.Key{}).FindWork(ctx, job.Owner(grant.Of(ctx).Caller))
 	}
 	isReached := make(map[identity.UUID]bool) // By request.
 	for _, item := range found.Items {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -130,7 +130,7 @@ func asRefusal(manager *cluster.Portal, err error) error {
 func (s Starter) cancelUnanswered(ctx context.Context, node identity.NodeID, id identity.UUID, err error) {
 	why, isCanceled := errors.AsType[*cluster.Canceled](context.Cause(ctx))
 	if isCanceled && (errors.As(err, new(*cluster.LinkLost)) || errors.As(err, new(*cluster.TooSlow))) {
-		ctx, end := canceltrace.Of(s.Node).Begin(ctx, *why, telemetry.ScopeRun)
+		ctx, end := s.Node.Internal(door.Key{}).CancelTracer().Begin(ctx, *why, telemetry.ScopeRun)
 		defer end()
 		cancel := queue.Cancel{Run: id, By: why.Canceller, Reason: why.Reason(), Kill: why.Kill}
 		_ = s.client().cancelLater(ctx, "run "+journal.Short(id), cancel, node) // The client learns from err that the run may exist.

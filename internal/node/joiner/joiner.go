@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
@@ -62,7 +61,7 @@ func (j *Joiner) Configure(cfg *runner.Config) {
 // without a drain, and returns that as its error. cfg must have passed through [Joiner.Configure]. Run may be called
 // once.
 func (j *Joiner) Run(ctx context.Context, cfg runner.Config) error {
-	ctx, stop := context.WithCancelCause(tunneling.With(ctx, j.TunnelEnds()))
+	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	n, err := runner.Prepare(ctx, cfg)
 	if err != nil {
@@ -81,6 +80,7 @@ func (j *Joiner) Run(ctx context.Context, cfg runner.Config) error {
 	uplink := runner.Uplink{
 		URLs:       access.URLs,
 		IsTunneled: access.IsTunneled,
+		Tunnels:    j.TunnelEnds(),
 		Keys:       access.Keys, // A host that shares its home may just have got keys of its own.
 		Boot:       access.Boot,
 		Removed:    removed,

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 )
 
@@ -37,7 +37,7 @@ func (s *Set) SetCordoned(isCordoned bool) {
 	s.cordon.mu.Lock()
 	defer s.cordon.mu.Unlock()
 	s.cordon.isOn = isCordoned
-	work.SetCordoned(s.node, isCordoned)
+	s.node.Internal(door.Key{}).SetCordoned(isCordoned)
 	for _, p := range s.cordon.pools {
 		p.SetCordoned(isCordoned)
 	}

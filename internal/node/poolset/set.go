@@ -15,10 +15,10 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lease"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/lend"
@@ -66,7 +66,7 @@ type Set struct {
 // New returns a Set without pools.
 func New(n *cluster.Node, log *slog.Logger) *Set {
 	s := &Set{node: n, log: log}
-	work.AddPrivate(n.Journal(), s.isPrivate)
+	n.Journal().Internal(door.Key{}).AddPrivate(s.isPrivate)
 	return s
 }
 

@@ -3,13 +3,13 @@ package runner
 import (
 	"context"
 
-	"github.com/tandem-actors/tandem/internal/enroll/membership"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // adoptMachine sets the uplink of a program that has joined a server through its own [cluster.Config]. Its node then obeys
 // the policy of its machine. The returned ctx ends if that is removed, and release then returns the reason.
 func (n *Node) adoptMachine(ctx context.Context) (_ context.Context, release func() error) {
-	u := membership.TakeOver(n.cluster)
+	u := n.cluster.Internal(door.Key{}).TakeOverUplink()
 	if u == nil {
 		return ctx, func() error { return nil }
 	}

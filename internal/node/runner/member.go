@@ -11,8 +11,10 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -53,6 +55,7 @@ type Member struct {
 	Program *cluster.Config
 
 	serverURLs string // replaces URL in the cluster of a server
+	tunnels    tunneling.Ends
 }
 
 // CheckURL returns a usage error unless url, the value of flag, can be the address of a cluster. An empty one is refused
@@ -90,6 +93,7 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 	if m.Program != nil {
 		cfg = m.programConfig(cfg)
 	}
+	cfg = cluster.Internal(door.Key{}).WithTunnels(cfg, m.tunnels)
 	n, err := m.awaitServer(ctx, log, func() (*cluster.Node, error) { return cluster.Start(ctx, cfg) })
 	if err != nil {
 		return nil, m.explain(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -65,6 +66,8 @@ type Uplink struct {
 	URLs string
 	// IsTunneled says that they lead through a tunnel.
 	IsTunneled bool
+	// Tunnels carry the direct connections between a machine and the node of a server.
+	Tunnels tunneling.Ends
 	// Keys replaces the directory of the [Config], unless it is empty.
 	Keys string
 	// Boot identifies this boot of the system, so that the servers can tell a clone of its disk. It may be empty.
@@ -123,7 +126,7 @@ func (n *Node) GatewayURL() string { return n.http.url }
 // and again after a [JoinError].
 func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 	n.uplink = uplink
-	n.cfg.serverURLs = uplink.URLs
+	n.cfg.serverURLs, n.cfg.tunnels = uplink.URLs, uplink.Tunnels
 	n.cfg.Keys = cmp.Or(uplink.Keys, n.cfg.Keys)
 	unlock, err := n.openLogs()
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 )
@@ -82,7 +82,7 @@ func (n *Node) awaitDrain(ctx context.Context, d *drain.Drainer, abort <-chan st
 
 // leave stops the pools, reports the ends of the runs, and closes the node.
 func (n *Node) leave(m *manager.Manager, why StopError) error {
-	work.BeginStop(n.cluster) // The pools may end their entities before the node closes.
+	n.cluster.Internal(door.Key{}).BeginStop() // The pools may end their entities before the node closes.
 	// No timeout is needed: the ladders of the pools limit the time.
 	limited, stop := context.WithCancel(context.Background())
 	if n.cfg.PoolGrace > 0 {

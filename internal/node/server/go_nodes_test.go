@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -143,7 +143,7 @@ func TestGoNode_joinsThroughTheOnePort(t *testing.T) {
 		n := joinGo(t, cfg)
 		peer := joinGo(t, cluster.Config{Peer: n})
 		callEcho(t, s.node, n)
-		uplink := membership.TakeOver(n)
+		uplink := n.Internal(door.Key{}).TakeOverUplink()
 		if !uplink.IsTunneled {
 			t.Errorf("%s has no tunnel", cfg.Name)
 		}
@@ -206,7 +206,7 @@ func TestGoNode_asksAgainForAPolicyThatItHasMissed(t *testing.T) {
 	t.Parallel()
 	s := serve(t, nil)
 	token := s.mint(t, enroll.Token{Kind: enroll.Join, RemoveAfter: time.Hour})
-	u := membership.TakeOver(joinGo(t, cluster.Config{Join: s.addr, Token: token, StateDir: t.TempDir()}))
+	u := joinGo(t, cluster.Config{Join: s.addr, Token: token, StateDir: t.TempDir()}).Internal(door.Key{}).TakeOverUplink()
 	u.Policy, u.PolicyErr = enroll.Policy{}, context.DeadlineExceeded
 	if policy, err := u.AskPolicy(testkit.Soon(t)); err != nil || policy.RemoveAfter != time.Hour {
 		t.Errorf("got %+v, %v, want the policy of the token", policy, err)
@@ -225,7 +225,7 @@ func TestGoNode_goesOnWithAnotherServer(t *testing.T) {
 	succeed(t, running.Close())
 	restarted := joinGo(t, cfg)
 	callEcho(t, second.node, restarted)
-	if u := membership.TakeOver(restarted); u.PolicyErr != nil || u.Policy.RemoveAfter != time.Hour {
+	if u := restarted.Internal(door.Key{}).TakeOverUplink(); u.PolicyErr != nil || u.Policy.RemoveAfter != time.Hour {
 		t.Errorf("the other server has given the policy %+v, %v", u.Policy, u.PolicyErr)
 	}
 	callEcho(t, second.node, joinGo(t, cluster.Config{Join: "https://" + first.addr, Keys: enroll.KeysIn(cfg.StateDir)}))

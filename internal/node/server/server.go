@@ -127,7 +127,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	case <-s.startRegistrar(serving, stopNode):
 		_, addr, _ := strings.Cut(s.registrar.NATSURL, "://")
 		s.sharedNATS.Set(tunnel.To(addr))
-		err = n.Run(s.acceptTunnels(ctx), runner.Uplink{URLs: s.registrar.NATSURL})
+		err = n.Run(ctx, runner.Uplink{URLs: s.registrar.NATSURL, Tunnels: s.tunnelEnds()})
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"net"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -9,11 +8,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/tunneling"
 )
 
-// acceptTunnels returns a ctx whose node accepts direct connections at the port of the API, unless --one-port is off.
-func (s *Server) acceptTunnels(ctx context.Context) context.Context {
+// tunnelEnds lets the server's node accept direct connections at the port of the API, unless --one-port is off.
+func (s *Server) tunnelEnds() tunneling.Ends {
 	if !s.cfg.HasOnePort {
-		return ctx
+		return tunneling.Ends{}
 	}
-	listen := func(self identity.UUID, admit func(net.Conn)) { s.sharedNode.Set(tunnel.ToNode(self, admit)) }
-	return tunneling.With(ctx, tunneling.Ends{Listen: listen})
+	return tunneling.Ends{Listen: func(self identity.UUID, admit func(net.Conn)) { s.sharedNode.Set(tunnel.ToNode(self, admit)) }}
 }

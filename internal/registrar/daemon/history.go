@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/uncertain"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -65,18 +65,18 @@ func (r *registrar) startHistory() (err error) {
 // silent may be alive; only an evicted one is not.
 func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error) {
 	incomplete, isAlive = uncertain.Because(r.whyNodesMayBeMissing()), make(map[identity.NodeID]bool, r.nodeCount.Load())
-	directory.EachNode(r.discovery, func(node identity.NodeID, _ string, isEvicted bool) { isAlive[node] = !isEvicted })
+	r.discovery.Internal(door.Key{}).EachNode(func(node identity.NodeID, _ string, isEvicted bool) { isAlive[node] = !isEvicted })
 	return isAlive, incomplete
 }
 
 // heardAt returns when the last heartbeat of a node has arrived, or zero.
 func (r *registrar) heardAt(id identity.NodeID) time.Time {
-	return directory.HeardAt(r.discovery, id.UUID)
+	return r.discovery.Internal(door.Key{}).HeardAt(id.UUID)
 }
 
 // actors returns the live actors for which is returns true. The queue needs no entities, only their hosts.
 func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
-	return directory.MatchNonEntities(r.discovery, is)
+	return r.discovery.Internal(door.Key{}).MatchNonEntities(is)
 }
 
 // group describes the registrars among which the history needs a majority. Those of a release that is too old do not

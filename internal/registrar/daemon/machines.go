@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/owners"
@@ -87,7 +87,7 @@ func (r *registrar) recordMachines() (err error) {
 	if r.cfg.Server != nil {
 		r.machines, err = machines.Start(machines.Config{
 			Service: r.cfg.Server, Broker: r.broker, Registry: r.discovery, Store: r.history, Bus: r.data, Realm: r.cfg.Realm, Logger: r.cfg.Logger,
-			HasLeft:   func(node identity.UUID) bool { return directory.HasLeft(r.discovery, node) },
+			HasLeft:   func(node identity.UUID) bool { return r.discovery.Internal(door.Key{}).HasLeft(node) },
 			OnExpired: r.outcomes.Expire,
 		})
 	}

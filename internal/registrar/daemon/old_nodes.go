@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -35,7 +35,7 @@ const (
 // of users may be of any release, and are left alone. After a failure, the next call tries again.
 func (r *registrar) refuseOldNodes(ctx context.Context) {
 	hasOld := !r.oldNodes.isEmpty()
-	directory.EachNode(r.discovery, func(_ identity.NodeID, version string, _ bool) {
+	r.discovery.Internal(door.Key{}).EachNode(func(_ identity.NodeID, version string, _ bool) {
 		if version != release.Version && release.IsTooOld(version) {
 			hasOld = true
 		}

@@ -56,7 +56,7 @@ type Work struct {
 	History History
 	// Queue reaches the queue of the registrars. If nil, no batch is paused.
 	Queue *queue.Client
-	// Callers asks a node who has called its actors with a name, as [calls.Ask] does. If nil, no node is asked.
+	// Callers asks a node who has called its actors with a name. If nil, no node is asked.
 	Callers func(ctx context.Context, node identity.UUID, actor string) (*calls.Counts, error)
 	// WithNode calls f with a node. If nil, everything fails that needs one.
 	WithNode func(ctx context.Context, f func(*cluster.Node) error) error

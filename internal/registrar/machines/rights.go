@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/base/work"
@@ -42,12 +43,12 @@ var rules = sync.OnceValue(func() map[string]rule {
 		"work":        {never, refuseWork},
 		"batches":     {never, batches.Refusal},
 		"failures":    {failures.NamesOnlyIDs, failures.Refusal},
-		"explain":     {never, work.ExplainRefusal},
-		"explain-for": {never, work.ExplainRefusal},
+		"explain":     {never, journal.Internal(door.Key{}).ExplainRefusal},
+		"explain-for": {never, journal.Internal(door.Key{}).ExplainRefusal},
 
 		"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, refuseSearch},
 		"runs":    {decoded(allowsRuns), refuseRuns},
-		"history": {decoded(allowsHistory), work.HistoryRefusal},
+		"history": {decoded(allowsHistory), journal.Internal(door.Key{}).HistoryRefusal},
 		"ids":     {decoded(allowsID), runs.IDRefusal},
 		"queue":   {allowsQueue, refuseQueue},
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -31,7 +32,7 @@ type reachedRun struct {
 // traceCancel begins to trace cause on this node. If its canceller has sent no span, it gets one here, or else it would
 // join the trace of a run. m.mu is not held.
 func (m *Manager) traceCancel(cause *cluster.Canceled, scope string) *tracedCancel {
-	tracer := canceltrace.Of(m.node)
+	tracer := m.node.Internal(door.Key{}).CancelTracer()
 	return &tracedCancel{tracer: tracer, cause: cause, endRequest: tracer.Open(context.Background(), cause, scope)}
 }
 

@@ -11,10 +11,10 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -222,7 +222,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	// the clock that the pools use. The variable sent only measures the round trip.
 	req.sent = c.now()
 	// Watch reports the progress of a large transfer, so that a stopping node keeps waiting for it.
-	a, err := q.Try(lag.Watch(ctx, work.Transfers(c.node.Journal()).Moved), &req.Exchange)
+	a, err := q.Try(lag.Watch(ctx, c.node.Journal().Internal(door.Key{}).Transfers().Moved), &req.Exchange)
 	if err == nil {
 		c.position.advance(a.Position)
 		c.mu.Lock()

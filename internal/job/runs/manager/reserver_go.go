@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -93,7 +93,7 @@ func (c *consumer) dropUnsent(p *reservation) {
 func (r *reserver) isCordoned() bool {
 	n := r.consumer.node
 	if r.pool == nil && r.actor.ID().Node == n.ID().Node {
-		return work.IsCordoned(n)
+		return n.Internal(door.Key{}).IsCordoned()
 	}
 	return r.pool.IsCordoned()
 }

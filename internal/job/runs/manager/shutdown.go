@@ -9,9 +9,9 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/work"
 )
 
 const (
@@ -165,7 +165,7 @@ func (m *Manager) Leave(ctx context.Context) {
 	m.consumer.reportEnded()
 	m.mu.Unlock()
 	// This timeout stands still while a large transfer makes progress, for at most MaxSlack.
-	flushing, stop := work.Transfers(m.node.Journal()).WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
+	flushing, stop := m.node.Journal().Internal(door.Key{}).Transfers().WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()
 	m.await(flushing, m.consumer.isDone)
 	// Stop talking to the dispatcher, which has confirmed all ends or is out of time.

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/goworker"
 )
 
@@ -58,7 +59,7 @@ func (m *Manager) openSlot(actor *cluster.Portal, endpoint string) *slot {
 // openLocal connects s to an actor of this node. Its orders apply at once, and await reads its state directly, so a run
 // with a free slot waits for no other goroutine.
 func (s *slot) openLocal(m *Manager, ask goworker.Ask) {
-	if s.local, s.err = goworker.OpenLocal(m.node, ask); s.err != nil {
+	if s.local, s.err = m.node.Internal(door.Key{}).OpenSlot(ask); s.err != nil {
 		close(s.done)
 		return
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/work"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
@@ -80,7 +80,7 @@ func (s *tailSaver) saveRound(ctx context.Context) error {
 	}
 	ctx, stop := lag.WithTimeout(ctx, tailTimeout)
 	defer stop()
-	if err := work.SaveTails(ctx, s.m.node.Journal(), queue.Marshal(report)); err != nil {
+	if err := s.m.node.Journal().Internal(door.Key{}).SaveTails(ctx, queue.Marshal(report)); err != nil {
 		return err
 	}
 	s.m.mu.Lock()

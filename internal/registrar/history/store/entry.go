@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -49,13 +49,13 @@ type Entry struct {
 
 // CancelEntry returns the entry that keeps c for its node.
 func CancelEntry(c *journal.KeptCancel) *Entry {
-	return &Entry{Cancel: c, CancelSpan: *work.CancelSpan(c)}
+	return &Entry{Cancel: c, CancelSpan: *journal.Internal(door.Key{}).CancelSpan(c)}
 }
 
 // KeptCancel is the reverse of [CancelEntry].
 func (e *Entry) KeptCancel() journal.KeptCancel {
 	c := *e.Cancel
-	*work.CancelSpan(&c) = e.CancelSpan
+	*journal.Internal(door.Key{}).CancelSpan(&c) = e.CancelSpan
 	return c
 }
 

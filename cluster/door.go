@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/entity"
+	"github.com/tandem-actors/tandem/internal/base/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/base/tunneling"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
+)
+
+// Internal is the door for the other packages of Tandem. Programs cannot call it.
+func Internal(door.Key) packageDoor { return packageDoor{} }
+
+// A packageDoor has what internal packages need without a node.
+type packageDoor struct{}
+
+// WithTunnels returns cfg for a node that has these ends of tunnels.
+func (packageDoor) WithTunnels(cfg Config, ends tunneling.Ends) Config {
+	cfg.tunnels = ends
+	return cfg
+}
+
+// Named returns a portal to the actors of a name. It has no node, and sends all its requests to b.
+func (packageDoor) Named(b runapi.Backend, name string) *Portal {
+	return clientPortal(b, &entity.Route{Name: name})
+}
+
+// Entity is like Named for an entity.
+func (packageDoor) Entity(b runapi.Backend, kind, key string) *Portal {
+	return clientPortal(b, entity.To(kind, key))
+}
+
+func clientPortal(b runapi.Backend, r *entity.Route) *Portal {
+	return &Portal{client: &b, id: identity.ActorID{Name: r.Name}, route: r}
+}
+
+// Internal is the door for the other packages of Tandem. Programs cannot call it.
+func (n *Node) Internal(door.Key) nodeDoor { return nodeDoor{n} }
+
+// A nodeDoor has what internal packages need of a node.
+type nodeDoor struct{ node *Node }
+
+// CancelTracer returns what makes the spans of the node's cancels.
+func (d nodeDoor) CancelTracer() *canceltrace.Tracer { return d.node.engine.Observer.Cancels }
+
+// BeginStop says that the node will be closed, so that Close also returns the failures of actors that end until then.
+func (d nodeDoor) BeginStop() {
+	d.node.engine.EndReport.BeginStop()
+	d.node.outbox.BeginStop()
+}
+
+// BeforeClose makes Close call f first. It must be called before the node is shared.
+func (d nodeDoor) BeforeClose(f func()) { d.node.beforeClose = f }
+
+// SetCordoned says whether to leave new entities to other nodes.
+func (d nodeDoor) SetCordoned(isCordoned bool) { d.node.engine.IsCordoned.Store(isCordoned) }
+
+// IsCordoned returns what SetCordoned has last said.
+func (d nodeDoor) IsCordoned() bool { return d.node.engine.IsCordoned.Load() }
+
+// TakeOverUplink returns the uplink of the node, or nil if it has none. From then on the caller describes the node to
+// the servers, and closes it if its machine is removed.
+func (d nodeDoor) TakeOverUplink() *membership.Uplink {
+	n := d.node
+	if n.fabric.Uplink != nil {
+		n.unfollowMachine()
+	}
+	return n.fabric.Uplink
+}
+
+// OpenSlot returns a slot at an actor of the node, for the manager on that node.
+func (d nodeDoor) OpenSlot(ask goworker.Ask) (goworker.LocalSlot, error) {
+	n := d.node.engine
+	slot, err := n.Slots.Open(n.Actor(ask.Actor), ask.Endpoint, n.ID.Node)
+	if err != nil {
+		return nil, err
+	}
+	slot.TryGrant()
+	return slot, nil
+}
+
+// AttachBackends lets the node carry out its requests about runs, and those of nodes without a backend. When its mayWait
+// is done, a backend refuses the calls that wait for a worker. isForMachines says that the senders may have fewer rights
+// than the node. During a drain, the node's own work may still wait for workers. Other nodes must do that elsewhere.
+func (d nodeDoor) AttachBackends(newBackend func(mayWait context.Context, isForMachines bool) runapi.Backend) error {
+	n := d.node
+	n.backends.own.Store(new(newBackend(context.Background(), false)))
+	mayWait, refuseWaiting := context.WithCancel(context.Background())
+	n.engine.OnDrain(refuseWaiting)
+	forOthers := nodeBackend{n, new(newBackend(mayWait, n.fabric.Keys != ""))}
+	return n.Offer(backendService, askBackend.Serve(forOthers.serve).WithCancelGrace(runapi.CancelGrace))
+}

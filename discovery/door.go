@@ -1,0 +1,100 @@
+package discovery
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/base/release"
+)
+
+// Internal is the door for the other packages of Tandem. Programs cannot call it.
+func Internal(door.Key) packageDoor { return packageDoor{} }
+
+// A packageDoor has what internal packages need without a client or a registrar.
+type packageDoor struct{}
+
+// ReleaseOf probes a node, whose answer has its version. That is empty before 0.4.0.
+func (packageDoor) ReleaseOf(ctx context.Context, bus release.Bus, realm string, node identity.UUID) (string, error) {
+	s, err := newSubjects(realm)
+	if err != nil {
+		return "", err
+	}
+	data, err := bus.Request(ctx, s.Probe(node), (&message{Kind: kindProbe, Node: node}).Encode())
+	if err != nil {
+		return "", err
+	}
+	answer, err := decodeMessage(data)
+	if err != nil {
+		return "", err
+	}
+	if answer.Kind != kindAlive {
+		return "", fmt.Errorf("node %v answers a probe with kind %d", node, answer.Kind)
+	}
+	return answer.Update.Head.Release, nil
+}
+
+// Internal is the door for the other packages of Tandem. Programs cannot call it.
+func (c *Client) Internal(door.Key) clientDoor { return clientDoor{c} }
+
+// A clientDoor has what internal packages need of a client.
+type clientDoor struct{ client *Client }
+
+// Incarnation returns a number that grows when the node returns from an eviction.
+func (d clientDoor) Incarnation() uint64 {
+	d.client.mu.Lock()
+	defer d.client.mu.Unlock()
+	return uint64(d.client.head.Inc)
+}
+
+// MaxActors returns how many actors the node may register. The limit is lower until a registrar has answered, and while
+// one of an earlier release does.
+func (d clientDoor) MaxActors() int {
+	d.client.mu.Lock()
+	defer d.client.mu.Unlock()
+	return d.client.limit.get()
+}
+
+// Internal is the door for the other packages of Tandem. Programs cannot call it.
+func (r *Registrar) Internal(door.Key) registrarDoor { return registrarDoor{r} }
+
+// A registrarDoor has what internal packages need of a registrar. The functions that its methods take block the
+// registrar, so they must be fast.
+type registrarDoor struct{ registrar *Registrar }
+
+// EachNode calls f for each instance that the registrar lists, in no order.
+func (d registrarDoor) EachNode(f func(node identity.NodeID, version string, isEvicted bool)) {
+	r := d.registrar
+	r.onLoop(func() {
+		for _, inst := range r.core.list {
+			f(inst.head.Node, inst.head.Release, r.core.registry.state(inst) == StateEvicted)
+		}
+	})
+}
+
+// MatchNonEntities returns the live actors that are no entities, and for which is returns true.
+func (d registrarDoor) MatchNonEntities(is func(identity.ActorID) bool) []identity.ActorID {
+	return d.registrar.matchActors(Query{NoEntities: true}, is)
+}
+
+// HeardAt returns when the registrar has last heard an instance, or zero. In a large cluster, an instance counts as
+// heard while none of its heartbeats is due at that registrar.
+func (d registrarDoor) HeardAt(node identity.UUID) (at time.Time) {
+	r := d.registrar
+	r.onLoop(func() {
+		if inst := r.core.instances[node]; inst != nil {
+			at = earlierOf(inst.silentSince(), time.Now())
+		}
+	})
+	return at
+}
+
+// HasLeft reports whether an instance has lately announced its shutdown. An instance that was evicted has not.
+func (d registrarDoor) HasLeft(node identity.UUID) (hasLeft bool) {
+	r := d.registrar
+	r.onLoop(func() { hasLeft = r.core.nodeItem(identity.NodeID{UUID: node}).State == directory.Left })
+	return hasLeft
+}
