@@ -24,11 +24,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/gateway/backend"
 	gateway "github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 const (

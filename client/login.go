@@ -9,10 +9,10 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/logins"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
+	"github.com/tandem-actors/tandem/internal/user/logins"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/tagged"
-	payload "github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
+	payload "github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 func TestCall_bytesAreNoPackedArguments(t *testing.T) {

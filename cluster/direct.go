@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/transport"
 )
 

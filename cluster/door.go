@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
-	"github.com/tandem-actors/tandem/internal/base/canceltrace"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
+	"github.com/tandem-actors/tandem/internal/link/tunneling"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // Internal is the door for the other packages of Tandem. Programs cannot call it.

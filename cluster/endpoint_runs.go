@@ -10,8 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
-	"github.com/tandem-actors/tandem/internal/base/cron"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/cron"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // WithLimit returns the same endpoint, of which one actor does at most so many runs at once. The others wait in the

@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
 	"github.com/tandem-actors/tandem/internal/actor/nurseries"
-	"github.com/tandem-actors/tandem/internal/base/attempts"
 )
 
 // Named returns a portal that follows a name, such as that of an actor in a [Node.Singleton]. Each call or context

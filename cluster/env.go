@@ -7,10 +7,10 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/nodeenv"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
+	"github.com/tandem-actors/tandem/internal/user/nodeenv"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // FromEnv returns the Config that the environment asks for. The program may change it before [Start],

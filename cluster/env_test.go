@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 // setOnly leaves the test with an empty home, and of Tandem's variables only with the given ones.

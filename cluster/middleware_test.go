@@ -11,7 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	values "github.com/tandem-actors/tandem/internal/base/value"
+	values "github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 type nextFunc = func(context.Context) error

@@ -166,16 +166,16 @@ func eachSource(t *testing.T, pkg string, visit func(set *token.FileSet, name st
 // starts, and that are started so. None stops a program of a user's, or waits for
 // somebody at a terminal.
 var excepted = map[string][]string{
-	"internal/base/process/reexec.go":          {"os.Getenv", "os.Exit", "os.Stdout", "os.Stderr"}, // The process of an actor, which only RunChild ends.
-	"internal/base/process/features_linux.go":  {"os.Getenv"},                                      // Where the shim is.
-	"internal/base/process/shim/shim_linux.go": {"os.Stderr", "os.Exit"},                           // The process between a program and its host.
-	"internal/base/process/shim/shim_other.go": {"os.Stderr", "os.Exit"},                           // The same.
-	"internal/actor/stacks/stacks.go":          {"imports runtime/pprof"},                          // Where abandoned tasks are (J-22, J-28).
+	"internal/process/reexec.go":          {"os.Getenv", "os.Exit", "os.Stdout", "os.Stderr"}, // The process of an actor, which only RunChild ends.
+	"internal/process/features_linux.go":  {"os.Getenv"},                                      // Where the shim is.
+	"internal/process/shim/shim_linux.go": {"os.Stderr", "os.Exit"},                           // The process between a program and its host.
+	"internal/process/shim/shim_other.go": {"os.Stderr", "os.Exit"},                           // The same.
+	"internal/actor/stacks/stacks.go":     {"imports runtime/pprof"},                          // Where abandoned tasks are (J-22, J-28).
 
 	// A program asks for these with FromEnv.
 	"cluster/env.go":                     {"os.Getenv"},
-	"internal/base/logins/file.go":       {"os.Getenv"},
-	"internal/base/nodeenv/nodeenv.go":   {"os.Getenv"},
+	"internal/user/logins/file.go":       {"os.Getenv"},
+	"internal/user/nodeenv/nodeenv.go":   {"os.Getenv"},
 	"internal/enroll/membership/dirs.go": {"os.Getenv"},
 	// Only the worker processes of a pool get here.
 	"worker/endpoint.go": {"os.Getenv"},

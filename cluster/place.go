@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/entity"
 	"github.com/tandem-actors/tandem/internal/actor/nurseries"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
-	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
 // A Place says where an actor runs. The zero Place is the node of the nursery.

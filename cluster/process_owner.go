@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/fabric"
-	"github.com/tandem-actors/tandem/internal/base/reconnect"
+	"github.com/tandem-actors/tandem/internal/link/reconnect"
 	"github.com/tandem-actors/tandem/transport"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/protocol/directory"
 )
 
 // A NodeInfo is what a registrar knows of one start of a node.

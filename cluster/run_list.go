@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // A RunFilter selects runs for [Func.Runs]. The zero value selects all.

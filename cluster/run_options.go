@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // RunOptions say when and how a run works; see [Func.Queue]. A zero field means what the endpoint declares, or else the

@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
-	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
+	runattempt "github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 func TestSender_dependsOnATokenOnlyForOtherOwners(t *testing.T) {

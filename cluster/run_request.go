@@ -11,11 +11,11 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
-	runattempt "github.com/tandem-actors/tandem/internal/base/attempt"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
-	"github.com/tandem-actors/tandem/internal/base/spread"
-	"github.com/tandem-actors/tandem/internal/base/value"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
+	runattempt "github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // A runRequest is a request for the backend of a portal. It has no type parameters, so its code is compiled once.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // An awayBackend refuses all requests. If it is true, it first loses one answer.

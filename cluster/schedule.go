@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // ScheduleInfo is the state of a schedule at one moment.

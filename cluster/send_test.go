@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	payloads "github.com/tandem-actors/tandem/internal/base/value"
+	payloads "github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 const sendNumber = cluster.Func[int, cluster.None]("number")

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // These tests are not parallel: while another test runs a process, this one adopts the orphans of a killed root.

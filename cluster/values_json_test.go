@@ -13,7 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
-	encoded "github.com/tandem-actors/tandem/internal/base/value"
+	encoded "github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 type route struct {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
-	encoded "github.com/tandem-actors/tandem/internal/base/value"
+	encoded "github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 // Nodes of one release and the next work together, whoever asks; two releases that have

@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
-	hooks "github.com/tandem-actors/tandem/internal/base/work"
+	hooks "github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/attempt"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // after returns how the work has ended for which j has waited, or nil.

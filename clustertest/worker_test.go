@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	hooks "github.com/tandem-actors/tandem/internal/base/work"
+	hooks "github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/worker"
 )
 

@@ -3,7 +3,7 @@ package discovery
 import (
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/reconnect"
+	"github.com/tandem-actors/tandem/internal/link/reconnect"
 )
 
 // heartbeat sends the heartbeats until the client is closed.

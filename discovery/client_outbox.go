@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/reconnect"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/link/reconnect"
 )
 
 // maxOutbox limits the entries that wait for a stalled bus. Further ones are dropped. That is safe: the next

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/protocol/directory"
 )
 
 // Internal is the door for the other packages of Tandem. Programs cannot call it.

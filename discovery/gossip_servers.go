@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
 // This file lets the gossip of a server's registrar follow the list of servers.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
 	"github.com/tandem-actors/tandem/internal/base/release"
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
+	"github.com/tandem-actors/tandem/internal/protocol/directory"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
 // Limits of a registrar.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/protocol/directory"
 )
 
 // maxPage is the most bytes in one page of a list. Heartbeats share its connection.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/protocol/directory"
 )
 
 // This file reads the registry for package directory. Its functions run on the loop, but the core never calls them.

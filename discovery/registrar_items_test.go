@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/directory"
+	"github.com/tandem-actors/tandem/internal/protocol/directory"
 )
 
 func TestNodeItem_doesNotGuessAnEviction(t *testing.T) {

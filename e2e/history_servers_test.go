@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // historyLease is the --lost-after of the machines that have one. It is the shortest that Tandem takes.

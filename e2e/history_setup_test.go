@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 	workerlib "github.com/tandem-actors/tandem/worker"
 )
 

@@ -21,8 +21,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func TestServer_hasItsGatewayAtThePortOfTheAPI(t *testing.T) {

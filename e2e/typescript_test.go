@@ -17,9 +17,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // npmTimeout bounds each run of npm or of Node.js. It says nothing about speed.

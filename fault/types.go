@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 // Types is a set of error types and values that keep their identity across nodes, provided that both nodes

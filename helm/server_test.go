@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/runproto/owners"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func TestServers_takeTheKeysOfTheSecretAndNodesGetFew(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // The records of failed calls travel apart from the reports of runs, so that they neither delay nor displace those.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/hedge"
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/link/hedge"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // A Claim reserves a key for one run, so that a request that is repeated at another node starts no second run.

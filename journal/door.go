@@ -5,11 +5,11 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // Internal is the door for the other packages of Tandem. Programs cannot call it.

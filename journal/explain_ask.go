@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/link/hedge"
 )
 
 // maxExplains is how many explanations a registrar works on at a time for nodes.

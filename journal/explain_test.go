@@ -18,7 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/link/hedge"
 	"github.com/tandem-actors/tandem/journal/internal/hints"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/link/hedge"
 )
 
 // IsOwnedBy reports whether work that was started under name belongs to owner. A gateway starts work under

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/internal/base/spread"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 func TestPoolLoads_ofAnEarlierReleaseComeFromItsContexts(t *testing.T) {

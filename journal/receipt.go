@@ -10,8 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // A KeptCancel is a cancel of runs whose node could not be reached. Registrars keep it until that node has it. It

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // This file finds the running work that a registrar asks a node for. A full node that described all its contexts would

@@ -13,10 +13,10 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // A Bus is the part of a message bus that a journal needs. The buses of package transport implement

@@ -10,12 +10,12 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/nodeenv"
-	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/node/program"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
+	"github.com/tandem-actors/tandem/internal/user/nodeenv"
+	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
 
 // defaultDir is the Dir of [FromEnv].

@@ -31,10 +31,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/program"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // A Server is a running server with its node. [Start] makes one. Several goroutines may call its methods at once.

@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
+	"github.com/tandem-actors/tandem/internal/link/tunneling"
 )
 
 // A DirectConfig says how a port connects directly to the nodes that it talks to.

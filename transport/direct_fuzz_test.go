@@ -13,7 +13,7 @@ import (
 	"testing/iotest"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // The two nodes of the fuzz tests, and the ticket of their proposal.

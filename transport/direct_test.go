@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/reconnect"
+	"github.com/tandem-actors/tandem/internal/link/reconnect"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
 	"github.com/tandem-actors/tandem/transport/internal/bustest"

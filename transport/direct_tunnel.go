@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
+	"github.com/tandem-actors/tandem/internal/link/tunneling"
 )
 
 // This file lets a direct connection take a tunnel if the peer's TCP port cannot be reached; see package tunneling.

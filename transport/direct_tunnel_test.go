@@ -14,7 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
+	"github.com/tandem-actors/tandem/internal/link/tunneling"
 	"github.com/tandem-actors/tandem/transport"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/fitness"
+	"github.com/tandem-actors/tandem/internal/link/fitness"
 )
 
 // With its defaults, nats.go notices a silent server after 4 to 6 minutes and blocks a publisher

@@ -19,8 +19,8 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/chans"
-	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/link/fitness"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // A large message holds up its connection, and a broker drops a client that takes 6 seconds for one. So a request whose

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/transport/broker"
 	"github.com/tandem-actors/tandem/transport/internal/bustest"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/reconnect"
+	"github.com/tandem-actors/tandem/internal/link/reconnect"
 )
 
 func TestEndsDiffer(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 const (

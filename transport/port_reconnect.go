@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/reconnect"
+	"github.com/tandem-actors/tandem/internal/link/reconnect"
 )
 
 // noticeInterval is how often a port repeats to an active peer whether its bus may reconnect. A notice can get lost.

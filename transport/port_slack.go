@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // bulk is the size above which data may hold up acknowledgments on a slow link.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // This file lets the endpoints of package cluster use the functions for jobs.

@@ -10,7 +10,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // An AfterError is the first error of the work for which a run has waited.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // Defaults are options of the queued runs of an endpoint. A run can override each. Empty

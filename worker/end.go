@@ -8,7 +8,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // run runs the job and sends its last frame, even if e panics or calls runtime.Goexit.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/builtin/search"
-	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 	"github.com/tandem-actors/tandem/telemetry"

@@ -5,9 +5,9 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // This file takes the keys of a server into a backup, and out of it.

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/tunnel"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/tunnel"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func TestState_E9_neverReplacesTheCertificateOfAnother(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/duration"
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // An ephemeral machine expires when it has been gone for a while. That only tidies up, and is no defense against the

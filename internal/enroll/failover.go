@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
 
 // codeState says that a server cannot use its state directory.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // LockDir makes the state directory at path, and keeps other processes from running in it until the result is closed.

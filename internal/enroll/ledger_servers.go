@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
 // This file decides about the ledger's list of servers, without I/O.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // maxNames is how many names clients may add to the certificate of a server. With the longest names, it still fits

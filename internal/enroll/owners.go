@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/owners"
+	"github.com/tandem-actors/tandem/internal/runproto/owners"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // This file has the owners for which machines may work (E18). An operator edits their file on any server, and the

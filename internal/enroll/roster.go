@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // A Roster is the part of the ledger that has the machines. It has a file of its own, because commands of release 0.4

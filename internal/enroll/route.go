@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/tunnel"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/tunnel"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
 
 // This file finds the way to a server, and to its NATS (E7).

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // This file gives a server the keys of a seed: a directory that somebody else has made for all servers, such as a Secret

@@ -7,9 +7,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // This file reads and changes the list of servers.

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
 // flagsFile has the listFlags of the last start.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
 // serversNamed makes a server of each letter. A capital one is of release 0.5.

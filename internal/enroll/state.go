@@ -15,9 +15,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // A State is the directory of keys of a server. The server and commands may use it at the same time.

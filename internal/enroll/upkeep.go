@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 const (

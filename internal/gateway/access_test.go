@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // A visitor has a token with one scope. Alice owns all work, and bob is a stranger to it.

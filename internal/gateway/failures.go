@@ -7,11 +7,11 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // The handlers of these routes check the scopes of tokens themselves.

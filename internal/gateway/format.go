@@ -4,7 +4,7 @@ import (
 	"mime"
 	"net/http"
 
-	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )

@@ -12,12 +12,12 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/worker"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/mcpserver"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func TestRevocation_endsCallsAndStreamsButNoRuns(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func TestProblemOfStop_tellsTheFailuresApart(t *testing.T) {

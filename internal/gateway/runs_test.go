@@ -11,11 +11,11 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	tokens "github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/registrar/registrartest"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -5,9 +5,9 @@ import (
 	"io"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/fitness"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/link/fitness"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 

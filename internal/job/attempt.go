@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/calls"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/large"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
 // An Attempt is one request to an actor. Each attempt is a context of its own.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // An Exec is a program without a protocol that runs as if it were started by a shell. It gets

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/tandem-actors/tandem/internal/base/attempts"
+	"github.com/tandem-actors/tandem/internal/actor/attempts"
 )
 
 // It is not parallel, because it replaces the global tracer provider.

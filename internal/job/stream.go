@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 // A parentEnd is a [cluster.Parent]. The interface saves each package that uses a [Stream] from compiling that type.

@@ -11,29 +11,40 @@ import (
 
 const module = "github.com/tandem-actors/tandem"
 
-// library is what programs import, with the helpers below it.
-var library = []string{"internal/base", "identity", "fault", "telemetry", "context", "transport", "discovery", "journal", "worker", "internal/actor", "cluster"}
+// library is what programs import, with the folders below it.
+var library = []string{
+	"identity", "telemetry", "internal/base", "internal/codec", "fault", "context", "internal/link", "internal/process", "transport",
+	"internal/trust", "internal/user", "internal/protocol", "internal/runproto", "discovery", "journal", "worker", "internal/actor", "cluster",
+}
 
 // uses has one rule for each folder: the other folders that its packages may import. Tests may import more.
 var uses = map[string][]string{
-	"identity":       nil,
-	"telemetry":      nil,
-	"internal/base":  {"identity", "fault", "telemetry", "transport"},
-	"worker":         {"internal/base", "telemetry"}, // Only otelworker needs the latter.
-	"fault":          {"internal/base", "identity"},
-	"context":        {"identity", "fault"},
-	"transport":      {"internal/base", "identity", "fault"},
-	"discovery":      {"internal/base", "identity", "fault"},
-	"journal":        {"internal/base", "identity", "fault"},
-	"internal/actor": libraryAnd("internal/enroll"),
-	"cluster":        libraryAnd("internal/enroll"),
-	"clustertest":    libraryAnd("internal/simcluster", "internal/job", "internal/gateway", "internal/registrar"),
-	"builtin":        library,
-	"client":         libraryAnd("internal/job", "internal/gateway"),
+	"identity":          nil,
+	"telemetry":         nil,
+	"internal/base":     {"identity"},
+	"internal/codec":    {"internal/base"},
+	"fault":             {"identity", "internal/base", "internal/codec"},
+	"context":           {"identity", "fault"},
+	"internal/link":     {"identity", "internal/base"},
+	"internal/process":  {"internal/base"},
+	"transport":         libraryBelow("transport"),
+	"internal/trust":    {"identity", "internal/base"},
+	"internal/user":     libraryBelow("internal/user"),
+	"internal/protocol": {"identity", "internal/base", "fault", "internal/link"},
+	"internal/runproto": {"identity", "internal/base", "fault", "internal/link", "transport"},
+	"discovery":         {"identity", "internal/base", "fault", "internal/link", "internal/trust", "internal/protocol"},
+	"journal":           {"identity", "internal/base", "fault", "internal/link", "internal/process", "internal/protocol"},
+	"worker":            {"internal/base", "internal/runproto", "telemetry"}, // Only otelworker needs the last.
+	"internal/enroll":   libraryBelow("discovery"),
+	"internal/actor":    append(libraryBelow("internal/actor"), "internal/enroll"),
+	"cluster":           libraryAnd("internal/enroll"),
+
+	"clustertest": libraryAnd("internal/simcluster", "internal/job", "internal/gateway", "internal/registrar"),
+	"builtin":     library,
+	"client":      libraryAnd("internal/job", "internal/gateway"),
 
 	"internal/serve":     library,
 	"internal/job":       library,
-	"internal/enroll":    {"internal/base", "identity", "fault", "transport"},
 	"internal/viewer":    libraryAnd("internal/serve", "internal/job"),
 	"internal/lookup":    libraryAnd("internal/serve", "internal/job", "internal/viewer"),
 	"internal/gateway":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer"),
@@ -42,7 +53,7 @@ var uses = map[string][]string{
 	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin", "internal/node"),
 	"service":            libraryAnd("internal/node"),
 	"server":             libraryAnd("internal/node", "internal/enroll", "internal/registrar", "internal/job"),
-	"cmd":                {"internal/base", "internal/command"},
+	"cmd":                {"internal/process", "internal/command"},
 
 	"examples":         libraryAnd("builtin", "internal/command", "internal/node", "service", "server", "client"),
 	"e2e":              libraryAnd("builtin", "internal/command", "internal/node", "service", "server", "client"),
@@ -54,6 +65,10 @@ var uses = map[string][]string{
 }
 
 func libraryAnd(folders ...string) []string { return slices.Concat(library, folders) }
+
+func libraryBelow(folder string) []string {
+	return slices.Clone(library[:slices.Index(library, folder)])
+}
 
 // folderOf returns the key in uses for a package.
 func folderOf(pkg string) string {
@@ -86,26 +101,26 @@ var owners = map[string][]string{
 	"github.com/modelcontextprotocol":   {"internal/gateway/mcpserver", "internal/gateway/mcptool"},
 	"github.com/google/jsonschema-go":   {"internal/testkit/apidoc", "internal/gateway/mcptool"},
 	"github.com/jackc/pgx":              {"internal/registrar/history/postgres", "internal/testkit/pgtest"},
-	"github.com/coder/websocket":        {"internal/base/tunnel"},
+	"github.com/coder/websocket":        {"internal/link/tunnel"},
 	"github.com/google/btree":           {"internal/registrar/dispatch"},
 	"go.etcd.io/bbolt":                  {"internal/registrar/history/store"},
 	"go.etcd.io/raft":                   {"internal/registrar/history/replica"},
 	"github.com/prometheus":             {"internal/registrar/httpapi", "internal/node/otelsetup"},
 	"github.com/spf13/cobra":            {"internal/command/cli/asking", "internal/command/cli", "internal/command/node", "internal/command/registrar", "internal/command/tandem", "internal/command/machine", "internal/command/saved", "examples/search"},
-	"net/http":                          {"internal/command/cli/asking", "internal/command/kubekeys", "e2e/gotasks", "examples/scans", "examples/chat", "examples/twins", "internal/testkit/copies", "internal/serve/web", "internal/base/webcore", "internal/base/tunnel", "internal/lookup", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/gateway/backend", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/node/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/handover", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine", "internal/node/runner", "internal/node/program", "service", "internal/enroll/membership"},
+	"net/http":                          {"internal/command/cli/asking", "internal/command/kubekeys", "e2e/gotasks", "examples/scans", "examples/chat", "examples/twins", "internal/testkit/copies", "internal/serve/web", "internal/link/webcore", "internal/link/tunnel", "internal/lookup", "internal/gateway/budget", "internal/gateway", "internal/gateway/client", "internal/gateway/backend", "internal/job/pool/httpworker", "internal/gateway/mcpserver", "internal/gateway/api", "internal/gateway/upload", "internal/registrar/httpapi", "internal/node/otelsetup", "internal/testkit/apidoc", "internal/testkit/otlpsink", "internal/registrar/daemon", "internal/registrar/handover", "internal/registrar/dashboard", "internal/command/registrar", "internal/enroll", "internal/command/machine", "internal/node/runner", "internal/node/program", "service", "internal/enroll/membership"},
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/serve/web", "internal/gateway/backend", "internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/node/otelsetup", "worker/otelworker"},
 	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers"},
-	"go.opentelemetry.io/otel":          {"internal/base/canceltrace", "internal/registrar/dispatch", "internal/serve/web", "internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "internal/actor/driver", "internal/actor/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "internal/actor/engine", "internal/base/attempts", "internal/job", "internal/job/pool/output"},
+	"go.opentelemetry.io/otel":          {"internal/actor/canceltrace", "internal/registrar/dispatch", "internal/serve/web", "internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "internal/actor/driver", "internal/actor/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "internal/actor/engine", "internal/actor/attempts", "internal/job", "internal/job/pool/output"},
 	"google.golang.org/protobuf":        {"internal/registrar/history/replica", "internal/testkit/otlpsink"},
-	"github.com/fxamacker/cbor":         {"internal/actor/driver", "discovery", "fault", "internal/base/directory", "internal/base/goworker", "internal/base/lease", "internal/base/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
-	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/base/keys", "internal/node/otelsetup"},
+	"github.com/fxamacker/cbor":         {"internal/actor/driver", "discovery", "fault", "internal/protocol/directory", "internal/runproto/goworker", "internal/actor/lease", "internal/codec/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
+	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/trust/keys", "internal/node/otelsetup"},
 	"github.com/spf13/pflag":            {"internal/command/cli", "internal/command/settings", "internal/command/node"},
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},
 	"github.com/mattn/go-runewidth":     {"internal/command/node"},
 	"golang.org/x/sync":                 {"discovery", "journal", "internal/command/batch", "internal/command/remote", "internal/gateway", "internal/gateway/apptools", "internal/job/batches", "internal/job/runs", "internal/job/runs/manager", "internal/registrar/history", "tools/soak"},
-	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/base/provenance", "internal/base/process", "internal/serve/web"},
+	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/trust/provenance", "internal/process", "internal/serve/web"},
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,
 	"golang.org/x/term":                 {"internal/base/logging", "internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
@@ -113,7 +128,7 @@ var owners = map[string][]string{
 
 // pure lists the state machines, and impure what they may not import: they have
 // no clock, no lock and no wire.
-var pure = []string{"context", "internal/actor/supervision", "internal/job/pool/scheduler", "internal/registrar/dispatch/order", "internal/registrar/dispatch/detector", "internal/registrar/dispatch/tree", "internal/base/spread"}
+var pure = []string{"context", "internal/actor/supervision", "internal/job/pool/scheduler", "internal/registrar/dispatch/order", "internal/registrar/dispatch/detector", "internal/registrar/dispatch/tree", "internal/protocol/spread"}
 
 var impure = []string{"context", "log/slog", "math/rand/v2", "net", "os", "sync", "sync/atomic"}
 
@@ -155,10 +170,21 @@ func TestLayers_importsGoDown(t *testing.T) {
 	})
 }
 
-// Nodes and servers start from structs, so neither their packages nor any below them may need a command line.
-func TestLayers_nodesAndServersNeedNoCommandLine(t *testing.T) {
+// Go forbids a cycle of packages, but not one of folders.
+func TestLayers_formNoCycle(t *testing.T) {
 	t.Parallel()
-	folders := []string{"internal/node"}
+	for folder := range uses {
+		for _, below := range foldersBelow(folder)[1:] {
+			if slices.Contains(uses[below], folder) {
+				t.Errorf("%s may import %s, which may depend on it", below, folder)
+			}
+		}
+	}
+}
+
+// foldersBelow returns folder, and then all on which it may depend.
+func foldersBelow(folder string) []string {
+	folders := []string{folder}
 	for i := 0; i < len(folders); i++ {
 		for _, dep := range uses[folders[i]] {
 			if !slices.Contains(folders, dep) {
@@ -166,6 +192,13 @@ func TestLayers_nodesAndServersNeedNoCommandLine(t *testing.T) {
 			}
 		}
 	}
+	return folders
+}
+
+// Nodes and servers start from structs, so neither their packages nor any below them may need a command line.
+func TestLayers_nodesAndServersNeedNoCommandLine(t *testing.T) {
+	t.Parallel()
+	folders := foldersBelow("internal/node")
 	for _, pkg := range slices.Concat([]string{"internal/command"}, owners["github.com/spf13/cobra"], owners["github.com/spf13/pflag"]) {
 		if slices.Contains(folders, folderOf(pkg)) {
 			t.Errorf("internal/node may depend on %s, which reads the command line", pkg)

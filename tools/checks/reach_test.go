@@ -14,7 +14,7 @@ func TestTypes_reachNoCostlyGenericTypes(t *testing.T) {
 	t.Parallel()
 	const parent, child = "cluster.Parent[", "cluster.Child["
 	rules := []struct{ common, costly, holder string }{ // The holder does reach the costly type.
-		{"cluster.Node", "spread.backlog", "internal/base/spread.Dispatcher"},
+		{"cluster.Node", "spread.backlog", "internal/protocol/spread.Dispatcher"},
 		{"cluster.Node", "transport.watchedConn", "transport.NATS"},
 		{"journal.Node", "journal.Ring[", "journal.Collector"},
 		{"journal.Node", "fairbox.Box[", "internal/base/fairbox.Box"},

@@ -20,7 +20,7 @@ var logTables = []struct {
 	{"history", regexp.MustCompile(`^internal/registrar/(history|dispatch)`)},
 	{"registrars", regexp.MustCompile(`^(discovery|internal/registrar|internal/command/registrar)`)},
 	{"pools", regexp.MustCompile(`^internal/(job|node/poolset)`)},
-	{"http", regexp.MustCompile(`^internal/(gateway|serve|base/tunnel|base/keys|node/otelsetup)`)},
+	{"http", regexp.MustCompile(`^internal/(gateway|serve|link/tunnel|trust/keys|node/otelsetup)`)},
 	{"nodes", regexp.MustCompile(``)},
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/peeruser"
+	"github.com/tandem-actors/tandem/internal/process/peeruser"
 )
 
 // checkOwnUserOnly returns an error if c has OwnUserOnly, and that cannot work. host is where the broker listens.

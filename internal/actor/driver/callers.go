@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/internal/base/calls"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
 // CallersOf returns who has called the actors with that name on this node.

@@ -11,9 +11,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/mailbox"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
 	"github.com/tandem-actors/tandem/internal/actor/stacks"
-	"github.com/tandem-actors/tandem/internal/base/calls"
-	"github.com/tandem-actors/tandem/internal/base/value"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // A LocalCall is the fast path for a call within a node. It has no sides, because most such calls return a

@@ -7,7 +7,7 @@ import (
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // A scope is the ctx of an endpoint or of an opener's block. It is stored in its side, so that Self and Current

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // UserKey is the ctx key for the name of the user on whose behalf the code acts, as a string. An empty one is nobody.

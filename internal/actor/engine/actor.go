@@ -17,7 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/journal"
 )
 

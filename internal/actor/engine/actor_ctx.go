@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
-	"github.com/tandem-actors/tandem/internal/base/calls"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
 // ActorOf returns the actor to which the code in ctx belongs, or nil. The body of a singleton belongs to none.

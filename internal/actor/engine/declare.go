@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/internal/base/cron"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/runproto/cron"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 const (

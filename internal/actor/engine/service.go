@@ -3,7 +3,7 @@ package engine
 import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // ServiceID returns the identity of a node's service. Every node can compute it, so it needs no registry.

@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 const (

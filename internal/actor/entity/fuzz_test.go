@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 func FuzzRequest_startsNothingForARefusedCaller(f *testing.F) {

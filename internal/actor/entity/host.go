@@ -14,11 +14,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/alarm"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/actor/mailbox"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/lease"
-	"github.com/tandem-actors/tandem/internal/base/spread"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // maxEntities is how many entities a node runs. The registry takes a few more actors than that.

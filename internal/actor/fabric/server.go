@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/transport"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/logins"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
+	"github.com/tandem-actors/tandem/internal/user/logins"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // These environment variables provide the defaults of the flags below.

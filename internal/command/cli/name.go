@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // Our texts name a command as most users type it: "tandem cancel". Two kinds of program must show another name: a renamed

@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
-	"github.com/tandem-actors/tandem/internal/base/process"
-	"github.com/tandem-actors/tandem/internal/base/stopsignal"
+	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/process/stopsignal"
 )
 
 // Main runs root with the arguments of the process and exits. The context of

@@ -5,7 +5,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/tandem-actors/tandem/internal/base/stopsignal"
+	"github.com/tandem-actors/tandem/internal/process/stopsignal"
 )
 
 // Abort returns a channel that is closed when a second signal asks to skip the

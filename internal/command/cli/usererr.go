@@ -1,6 +1,6 @@
 package cli
 
-import "github.com/tandem-actors/tandem/internal/base/usererr"
+import "github.com/tandem-actors/tandem/internal/user/usererr"
 
 // Nodes and servers return the same errors as commands, but must not import this package. So package usererr defines
 // them, and this file repeats the names that nearly every command needs.

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/server"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // printBanner says where the server listens, and how others get in. Only the server that has made the keys prints

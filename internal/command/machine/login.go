@@ -14,14 +14,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/logins"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/user/logins"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // checkTimeout is how long a gateway may take to accept a login.

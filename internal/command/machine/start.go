@@ -13,14 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/logins"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/node/joiner"
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/user/logins"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 const hintNoCluster = "start one on this machine with: tandem local; or add --join SERVER --token TOKEN, which a server prints with: tandem token join"

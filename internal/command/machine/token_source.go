@@ -15,12 +15,12 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // tokenTimeout is the default of --timeout. A server waits for the others.

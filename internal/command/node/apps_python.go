@@ -15,10 +15,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // importTimeout is how long Python may take to import an app. Some modules load a model at their top.

@@ -8,12 +8,12 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
-	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
+	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
 
 const (

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/tagged"
-	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/user/weblink"
 	"github.com/tandem-actors/tandem/journal"
 )
 

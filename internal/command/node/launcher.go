@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/base/logging"
-	"github.com/tandem-actors/tandem/internal/base/memlimit"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/process/memlimit"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 )
 

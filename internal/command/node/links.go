@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tandem-actors/tandem/internal/base/weblink"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
 
 // links returns the dashboard of the cluster, as far as [connection.withCluster] has learned it. It must be called during

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/internal/base/peeruser"
+	"github.com/tandem-actors/tandem/internal/process/peeruser"
 )
 
 func TestLocal_refusesOtherUsersUnlessTold(t *testing.T) {

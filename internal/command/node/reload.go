@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 const (

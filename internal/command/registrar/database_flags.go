@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // The variables that name a database.

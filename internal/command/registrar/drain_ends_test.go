@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 func TestDrain_takesNoSilenceForACleanEnd(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/kubekeys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // showKeysCommand returns keys show. The chart's Job runs it on the mounted Secret, and asks by a variable to create that

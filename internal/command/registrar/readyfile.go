@@ -9,9 +9,9 @@ import (
 	"os"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 const hintReadyFile = "give --ready-file a path in a directory that exists and that you can write to"

@@ -109,7 +109,7 @@ type location struct {
 func problemsInSource(t *testing.T) map[string][]location {
 	t.Helper()
 	source, internal := map[string]string{}, os.DirFS("../..")
-	for _, folder := range []string{"gateway", "serve", "registrar", "enroll", "job", "lookup", "base/tunnel", "base/webcore"} {
+	for _, folder := range []string{"gateway", "serve", "registrar", "enroll", "job", "lookup", "link/tunnel", "link/webcore"} {
 		err := fs.WalkDir(internal, folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
@@ -122,7 +122,7 @@ func problemsInSource(t *testing.T) map[string][]location {
 			t.Fatal(err)
 		}
 	}
-	source["serve"] += source["base/tunnel"]
+	source["serve"] += source["link/tunnel"]
 	values, statuses := map[string]string{}, map[string]int{"statusGone": 499}
 	for status := 400; status < 600; status++ {
 		statuses["http.Status"+strings.ReplaceAll(http.StatusText(status), " ", "")] = status

@@ -2,11 +2,11 @@ package remote
 
 import (
 	"github.com/tandem-actors/tandem/internal/base/release"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
 
 // A Refusal says why a job has certainly not begun.

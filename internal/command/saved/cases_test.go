@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/cases"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 // caseURL stands for $URL. Nothing is sent there.

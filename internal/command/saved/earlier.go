@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/tandem-actors/tandem/internal/base/logins"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 // UnusedName returns name, with a number if a saved cluster has it.

@@ -4,8 +4,8 @@ package saved
 import (
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 // lend makes the token, the authority and the gateways of c the defaults of b.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/logins"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 func FuzzClusters_surviveAnotherLogin(f *testing.F) {

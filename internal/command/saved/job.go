@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 // jobName names the gateway for jobs, in the processes of a pool with the setting calls.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/logins"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 const (

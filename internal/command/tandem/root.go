@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/machine"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/command/registrar"
 	"github.com/tandem-actors/tandem/internal/command/saved"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // Main runs the command tandem, and exits. Through a link with the name node or registrar, it is that program.

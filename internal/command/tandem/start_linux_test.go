@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/process/shim"
+	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
 // initialized starts this program with args, and returns how many bytes the initialization of each package allocates.

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
 )
 

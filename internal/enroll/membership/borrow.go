@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // connectWithKeys is Connect for a process that uses the directory of keys of another one, and leaves it as it is.

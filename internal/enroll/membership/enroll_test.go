@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
 
 func TestWarnOfWait_suggestsANewAddressOnlyIfNoServerAnswers(t *testing.T) {

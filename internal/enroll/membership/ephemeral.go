@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/usererr"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // rejoinTimeout is how long an expired machine without a valid token goes on. Another of its nodes may have one.

@@ -3,9 +3,9 @@ package membership
 import (
 	"errors"
 
-	"github.com/tandem-actors/tandem/internal/base/logins"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/user/logins"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // A Found is a cluster that this machine knows. Its fields are those of cluster.Config.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // hostFile names the machine that was the first to use a default state directory.

@@ -11,8 +11,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/link/tunneling"
 )
 
 // A Config says how a machine finds its cluster.

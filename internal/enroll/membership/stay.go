@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // This file keeps a machine in step with its servers while its node runs.

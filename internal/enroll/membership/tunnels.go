@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/tunnel"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/link/tunnel"
 )
 
 // tunnels gives the node of a machine two ports that lead to NATS: one to the server that the user has named, and one to

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/actor/driver"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // Limit (go): Output of a `Program`: {bytes}. The error is `*TooLarge`, and a call is canceled.

@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 func TestFailure_ofACertificateIsTemporaryOnlyIfItsDatesAreWrong(t *testing.T) {

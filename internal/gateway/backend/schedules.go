@@ -9,12 +9,12 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/runapi"
-	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // schedulePage is how many schedules an answer has. They fit into the smallest message that a node may allow.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // ForPrograms returns a client of p. It need not be closed.

@@ -6,9 +6,9 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/listing"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // Jobs returns the jobs and runs of q that run or wait now.

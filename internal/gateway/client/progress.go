@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // maxStep limits one read of a body, because net/http may wait until a buffer is full.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	basecalls "github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	basecalls "github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
 const (

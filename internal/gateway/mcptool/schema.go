@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 // An object is a JSON object, such as a schema.

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func FuzzOrigin_survivesItsText(f *testing.F) {

@@ -17,8 +17,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/attempt"
 	"github.com/tandem-actors/tandem/internal/job/lend"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // An Origin is the token of the client that has started a job, directly or through other jobs. The token of that job is

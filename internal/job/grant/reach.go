@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // A job that works for the owner of its pool passes the same checks as that owner's token. Its reach, the actors in Calls,

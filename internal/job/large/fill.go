@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/base/chans"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 )
 
 // This file is the sender's side of a [Value].

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/actor/lease"
 )
 
 // This file is pure. It finds lenders and cycles in what the nodes say about their waiting jobs.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // The page of settings takes its defaults from comments, so only this test ties them to the code.

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/process"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
 )
 

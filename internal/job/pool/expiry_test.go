@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 func atSecond(n float64) process.Instant { return process.Instant(n * float64(time.Second)) }

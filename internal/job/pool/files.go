@@ -11,10 +11,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/archive"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // maxNotes is how many files that were not fetched a job names.

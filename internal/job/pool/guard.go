@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/process"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // A Guard holds the job of one run to its [Deadlines]. It is safe for concurrent use.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/process"
 	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )

@@ -3,7 +3,7 @@ package pool
 import (
 	"context"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
 )

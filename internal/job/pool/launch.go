@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
 )
 

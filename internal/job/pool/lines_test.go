@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/process"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 

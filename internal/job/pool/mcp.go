@@ -7,9 +7,9 @@ import (
 	"os"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/process"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/pool/mcpworker"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // Tools is the endpoint at which a pool with the protocol [MCP] lists its tools, as its server has described them. It

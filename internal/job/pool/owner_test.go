@@ -15,8 +15,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/spread"
 	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/worker"
 )
 

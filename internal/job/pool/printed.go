@@ -8,9 +8,9 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
-	"github.com/tandem-actors/tandem/internal/base/process"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // This file gives each job what its worker prints for it; see [output.Router].

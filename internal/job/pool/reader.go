@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job/pool/output"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/spread"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // This file is for the manager of runs on the pool's own node. It asks for a queued run only when it has a worker, so

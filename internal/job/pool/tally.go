@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/worker"
 )
 

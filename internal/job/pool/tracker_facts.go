@@ -5,7 +5,7 @@ import (
 	"errors"
 	"reflect"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // Facts returns what is known of the end of the job. A cancel that was aimed at the job itself forbids a retry, and a

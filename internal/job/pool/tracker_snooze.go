@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // snooze records that the job wants to run again after delay. It does nothing in a call, whose tracker is nil or only

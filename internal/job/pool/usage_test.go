@@ -11,7 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/work"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 func TestDescribeWork_marksSharedWorkersAndLeavesOutReservations(t *testing.T) {

@@ -2,7 +2,7 @@ package queue
 
 import (
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/attempts"
-	"github.com/tandem-actors/tandem/internal/base/calls"
+	"github.com/tandem-actors/tandem/internal/actor/attempts"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
 // probe is an endpoint that no actor has. Lookups do not say which endpoints an actor has, but the refusal of a missing

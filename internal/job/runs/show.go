@@ -1,7 +1,7 @@
 package runs
 
 import (
-	"github.com/tandem-actors/tandem/internal/base/tagged"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -7,12 +7,12 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/cron"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
-	"github.com/tandem-actors/tandem/internal/base/value"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/cron"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // OfActors returns the schedules that the Go actors of a node declare. It leaves out the actors that have an invalid

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/cron"
-	"github.com/tandem-actors/tandem/internal/base/memlimit"
-	"github.com/tandem-actors/tandem/internal/base/owners"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/process/memlimit"
+	"github.com/tandem-actors/tandem/internal/runproto/cron"
+	"github.com/tandem-actors/tandem/internal/runproto/owners"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // A poolActor is a pool that runs as an actor.

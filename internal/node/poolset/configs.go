@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	keyfiles "github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/process"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/process"
+	keyfiles "github.com/tandem-actors/tandem/internal/trust/keys"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // Configs holds the pools of a settings file by name. Each pool runs as an actor of that name.

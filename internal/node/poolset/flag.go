@@ -7,8 +7,8 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // With returns c and a pool for each of flags, which have the form NAME=COMMAND. Such a pool runs its program once for

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 func TestWith_splitsTheCommandAsAShellDoes(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 
 	"github.com/tandem-actors/tandem/clustertest"
-	"github.com/tandem-actors/tandem/internal/base/owners"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/owners"
 )
 
 func TestLaunch_namesEachOwnerToTheServers(t *testing.T) {

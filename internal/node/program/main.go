@@ -16,9 +16,9 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/logging"
-	"github.com/tandem-actors/tandem/internal/base/stopsignal"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/process/stopsignal"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 )
 

@@ -8,14 +8,14 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/fitness"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/internal/link/fitness"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // A Config says how to run a node. Begin with [Defaults], because zero is a valid choice for some settings.

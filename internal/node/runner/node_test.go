@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 func TestRun_refusesSettingsThatCannotWork(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/internal/job/runs/succession"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // NotesDir is where a state directory has the notes of runs.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/gateway/backend"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // openLogs opens the directory for the logs of runs, if there is one. The caller calls release when the node has

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lease"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // A Config says how to run a server. Begin with [Defaults].

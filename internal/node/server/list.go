@@ -5,9 +5,9 @@ import (
 	"errors"
 	"net"
 
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // updateServers brings the list of servers up to date before the registrar starts. It asks the listed servers and that

@@ -5,8 +5,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // rejoinTimeout is how long the search for the server of --join may delay one that has its keys already.

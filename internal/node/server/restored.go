@@ -12,10 +12,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // This file decides which server a restored state directory is. At the address of a server that its keys name, it is

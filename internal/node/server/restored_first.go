@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // This file has the first start of a new server with restored keys. Its flags may be copied from the original cluster,

@@ -15,13 +15,13 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tandem-actors/tandem/internal/base/fitness"
-	"github.com/tandem-actors/tandem/internal/base/tunnel"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/link/fitness"
+	"github.com/tandem-actors/tandem/internal/link/tunnel"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // A Server is one start of a server.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/release"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // previous returns the address with which the server has last started, or the zero Server.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // openCertificate returns the operator's certificate, or nil if there is none.

@@ -4,8 +4,8 @@ import (
 	"net"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/tunnel"
-	"github.com/tandem-actors/tandem/internal/base/tunneling"
+	"github.com/tandem-actors/tandem/internal/link/tunnel"
+	"github.com/tandem-actors/tandem/internal/link/tunneling"
 )
 
 // tunnelEnds lets the server's node accept direct connections at the port of the API, unless --one-port is off.

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/fitness"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/link/fitness"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // A Config says how to run a registrar. Its zero value is a registrar without others, on the

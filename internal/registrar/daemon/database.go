@@ -4,10 +4,10 @@ import (
 	"encoding/hex"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // stampFile is the file in the state directory that says how far the database has come.

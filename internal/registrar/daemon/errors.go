@@ -7,8 +7,8 @@ import (
 	"net"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // A Port is one of the addresses that a registrar listens on.

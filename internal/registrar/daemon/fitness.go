@@ -11,8 +11,8 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/fitness"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/link/fitness"
 )
 
 var errMinority = errors.New("its NATS server is not linked to those of the other registrars")

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
 
 // NoLinks is the value of Config.DashboardURL for a registrar that tells nobody where its dashboard is.

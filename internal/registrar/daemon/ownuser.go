@@ -4,8 +4,8 @@ import (
 	"crypto/rand"
 	"net"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // restrictListener returns the listener for the HTTP API. With Config.OwnUserOnly, it wraps l to refuse connections

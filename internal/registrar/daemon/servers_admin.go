@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/discovery"
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
 // A serverAdmin implements [httpapi.ServerAdmin].

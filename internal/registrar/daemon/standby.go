@@ -4,7 +4,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/link/hedge"
 	"github.com/tandem-actors/tandem/transport"
 )
 

@@ -3,7 +3,7 @@ package daemon
 import (
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/hedge"
+	"github.com/tandem-actors/tandem/internal/link/hedge"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 

@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/registrar/defaultdir"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // StateFile is the file in the state directory whose lock shows that a registrar runs there.

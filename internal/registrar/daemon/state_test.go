@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func TestLabel_tellsClustersApart(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/external"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func named(url string) string { return strings.Replace(url, "127.0.0.1", "localhost", 1) }

@@ -2,7 +2,7 @@ package daemon
 
 import (
 	"github.com/tandem-actors/tandem/discovery"
-	"github.com/tandem-actors/tandem/internal/base/lease"
+	"github.com/tandem-actors/tandem/internal/actor/lease"
 )
 
 // startVoter lets the registrar vote on leases. An actor of which only one instance may run holds its name by a lease

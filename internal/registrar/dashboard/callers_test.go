@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/calls"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
 func TestCallers_areAddedUpAndSayWhatIsMissing(t *testing.T) {

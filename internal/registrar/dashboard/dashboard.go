@@ -15,12 +15,12 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/calls"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/lookup"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/journal"
 )
 

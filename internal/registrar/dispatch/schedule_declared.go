@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // declareWithin is how long a live node may say nothing before it is taken to declare no schedules.

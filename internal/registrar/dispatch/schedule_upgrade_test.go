@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/cron"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/cron"
 )
 
 func putsExpression(text string) *queue.ScheduleRequest {

@@ -27,9 +27,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // tlsConfig returns the configuration of both sides. Each proves that it has a key of ring, so the handover needs no

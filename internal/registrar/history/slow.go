@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/lag"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // Heartbeats have a connection of their own. While they arrive, a late answer waits behind the node's data.

@@ -20,7 +20,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 

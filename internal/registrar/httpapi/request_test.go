@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 

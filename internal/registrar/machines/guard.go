@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/hedge"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
-	"github.com/tandem-actors/tandem/internal/base/owners"
+	"github.com/tandem-actors/tandem/internal/link/hedge"
+	"github.com/tandem-actors/tandem/internal/runproto/owners"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )

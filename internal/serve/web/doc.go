@@ -8,7 +8,7 @@ package web
 import (
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
 
 // Content types.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // A Guard decides which requests are carried out. With tokens, a request needs one that

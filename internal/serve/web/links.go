@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
-	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
 
 // HeaderDashboard is the header of an answer that has the URL of the dashboard.

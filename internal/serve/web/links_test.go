@@ -5,7 +5,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/weblink"
+	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
 
 func TestWithLinks_tellsNothingToClientsWithoutAToken(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/base/lazy"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
 
 // With HeaderPart set to PartGateway, a client says that it wants a gateway. So its URL may be the bare address of a port

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/peeruser"
+	"github.com/tandem-actors/tandem/internal/process/peeruser"
 )
 
 // OwnUserOnly returns a listener whose [Server] answers only the user of this process, and root. Others get status 403 for

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // forwardTimeout is how long a forwarded request may take for its body, and its client for each read. The other gateway

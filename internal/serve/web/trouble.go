@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
 
 // This file is the server's side of leaving a server that cannot serve. failover.go is the client's.

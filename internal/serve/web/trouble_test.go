@@ -17,8 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
-	"github.com/tandem-actors/tandem/internal/base/webcore"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // pinned is a token as servers make them.

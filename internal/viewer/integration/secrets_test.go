@@ -12,11 +12,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // secret returns the text that the work of owner has in one place.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // A cordoned pool finishes the jobs that it has or has invited, and the work that they wait for. To other callers it

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 func TestMachine_cordon(t *testing.T) {

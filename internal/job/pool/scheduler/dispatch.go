@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // submit adds a job or a waiting caller to the queue, or ends it if the pool is closed or cannot start any worker.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"iter"
 
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // Stats counts the workers by state, the jobs, and the slots that are suspect (their jobs keep failing) or asleep

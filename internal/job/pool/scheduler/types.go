@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // Rules are the settings of a [Machine]. A field may be zero only if its comment says what zero means.

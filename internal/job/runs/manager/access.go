@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/lag"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/unattended"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // accessProbes finds out whether clients can reach the cluster, so that a run is not canceled as unattended during an

@@ -10,10 +10,10 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
-	leases "github.com/tandem-actors/tandem/internal/base/lease"
+	leases "github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // This file does the queued runs of entities. The dispatcher offers them to the hosts of their kind. The manager that

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // Nothing can kill a goroutine, so the lease and the timeout of a Go endpoint only cancel it. The store relies on them

@@ -13,8 +13,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/memlimit"
-	"github.com/tandem-actors/tandem/internal/base/process"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -23,6 +21,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/job/runs/succession"
+	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/process/memlimit"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 const slotTask = cluster.Task[goworker.Ask, cluster.None, goworker.Order, goworker.Report, cluster.None](goworker.SlotEndpoint)

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 func TestSlot_onTheOwnNodeNeedsNoStream(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/trust/provenance"
 	"github.com/tandem-actors/tandem/journal"
 )
 

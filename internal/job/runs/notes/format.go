@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/trust/provenance"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/provenance"
+	"github.com/tandem-actors/tandem/internal/trust/provenance"
 	"github.com/tandem-actors/tandem/journal"
 )
 

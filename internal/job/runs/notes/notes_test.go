@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/provenance"
+	"github.com/tandem-actors/tandem/internal/trust/provenance"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -31,11 +31,11 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/process"
-	"github.com/tandem-actors/tandem/internal/base/provenance"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
+	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/trust/provenance"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // Without TLS, browsers send Sec-Fetch-Site only to localhost. For users on other machines, the

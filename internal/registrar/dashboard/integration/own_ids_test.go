@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/keys"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func TestIDs_meanOwnWorkAlsoForAnObserver(t *testing.T) {

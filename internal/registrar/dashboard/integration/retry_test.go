@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/keys"
 	"github.com/tandem-actors/tandem/internal/job/failures"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 func TestRoutes_retryAGroupOfOwnFailuresOnce(t *testing.T) {

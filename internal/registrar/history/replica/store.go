@@ -10,8 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
-	"github.com/tandem-actors/tandem/internal/base/serverlist"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/usererr"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/journal"
 )
 

@@ -1,0 +1,87 @@
+// Package process runs other programs, and ends each of them with everything that
+// it has started.
+//
+// # Trees
+//
+// A [Tree] is a program and all of its descendants, even detached ones. The program
+// need not cooperate. On Linux a shim stands between this process and the
+// program:
+//
+//	this process ── shim ── program ── whatever it starts
+//
+// The shim adopts the orphans of its tree and has no other children. So when the
+// kernel says that the shim has no child left, no process of the tree is left. That
+// needs no privileges, and it also holds when this process is killed: the shim then
+// ends the tree. Control groups make the end quicker where they can be written, and
+// are never needed. See internal/process/shim for the protocol.
+//
+// The shim is a small binary named "shim" beside this program, or the one that
+// $TANDEM_SHIM names. Without either, or with one of an earlier release, this program starts itself as the shim.
+//
+// A shim has one tree at a time. After a program whose standard streams are all pipes of the caller, it waits a few
+// seconds for another one with the same [Restrictions], because a new shim costs more than many programs do.
+//
+// If a shim is killed, the kernel kills its program's process group, and this process looks for
+// the rest. It finds the processes of a tree by their limit of file locks: that
+// limits nothing, and a program inherits it even if it drops its environment. If the
+// shim and this process are killed at the same moment, processes that have left the group
+// live on until a successor calls [Lineage.End]. One in another container waits for them, see [LockLineage].
+//
+// A shim that is silent for 10 seconds at its start, or for [Ladder].Kill after the order to kill, is killed itself
+// (tree_linux.go). A shim learns of the death of this process from the end of its socket, or from the kernel's SIGTERM.
+//
+// On other systems a Tree is the program's process group. Processes that leave the
+// group are lost.
+//
+// # The ladder
+//
+// [Tree.Stop] ends a program in steps, each with a time limit, see [Ladder]: it asks
+// in the program's own protocol, then sends SIGINT, then SIGTERM, and at last kills
+// the whole tree. What a program leaves behind is killed when it ends, or with
+// [Command].Linger a second later. On Linux, Python's resource trackers are killed last: they get up to a second to free
+// the tree's shared memory, but no time beyond a deadline.
+//
+// # Deadlines
+//
+// The shim kills its tree at a deadline, also while this process is frozen, and at once when the machine wakes after
+// one. A program gets its deadline by [Command].Deadline, and each job of a worker by [Tree.AddDeadline]. If the shim is
+// stopped too, the kernel kills it 3 seconds after the deadline, and with it the program's process group.
+//
+// # Forked programs
+//
+// On Linux, a [Parent] can fork the program of a tree, so that the program need not load again. The new tree has its own
+// shim, and does not depend on the parent:
+//
+//	this process ── shim ── parent ── shim ── program ── whatever it starts
+//
+// # Leftovers
+//
+// [Tree.Mark] and [Tree.StartedSince] tell which processes a running program has started
+// since a given moment, for example during one job.
+//
+// # Restrictions
+//
+// A program can get fewer rights than this process has: see [Restrictions]. This process creates
+// the temporary directory and the control groups of a tree, and picks its user. The shim applies
+// them, watches the limits, and cleans up even if this process has been killed. Limits work with
+// both versions of control groups. A [Scratch] holds all of these before and after the tree, so that this process can
+// put files into the directory, and take results out.
+//
+// # Hidden files
+//
+// [Hide] keeps directories and files from all programs of this process, even if they run as root. The thread with which
+// a [Group] starts its shims gets a mount namespace in which these paths are covered, and passes on no capability that
+// would undo that. Shims and programs inherit both, so it costs nothing for each program. If the thread cannot get
+// that view, no program starts.
+//
+// # Re-executing this program
+//
+// [Group.StartReexec] runs another process of this program, gives it a task and waits
+// until it is ready. Such a process ends when its parent does, on every system.
+//
+// # Goroutines
+//
+// A [Group] owns one goroutine that starts programs and, for each tree, one that
+// watches it and those that read its output. While any group has trees, one more
+// goroutine reaps the orphans that come to this process.
+package process

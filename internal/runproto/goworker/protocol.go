@@ -1,0 +1,121 @@
+// Package goworker is the protocol by which the endpoints of Go actors do runs.
+//
+// The work of a run is an ordinary call or task, which its manager opens under the id of the run. All else passes
+// through two endpoints that each node answers for its actors:
+//
+//   - [DescribeEndpoint] says what an actor declares.
+//   - [SlotEndpoint] holds one slot, which is the right to do one run. The actor's node grants it, because several
+//     managers may feed one actor. The manager then names the attempt, and makes the call. The node reports how far the
+//     handler is, until the manager closes its stream. A manager on the same node uses a [LocalSlot] instead.
+//
+// Nodes of release 0.5.0 refuse both, and get only the call. A node sends its schedules to the dispatcher itself, as a
+// [Declaration], because no manager may ever have heard of the actor.
+package goworker
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+)
+
+const (
+	// DescribeEndpoint takes the UUID of an actor, and returns a [Description].
+	DescribeEndpoint = "actor:describe"
+	// SlotEndpoint is a task that takes an [Ask]. It reads each [Order], and sends a [Report] after a change.
+	SlotEndpoint = "actor:slot"
+)
+
+// A Description has the endpoints of an actor, by name. It is empty for a pool, and for an actor that has ended.
+type Description map[string]*Endpoint
+
+// An Endpoint says how an endpoint does runs.
+type Endpoint struct {
+	Defaults Options
+	// Lane names the slots for which its runs wait. The functions of one mailbox share a lane, unless they have limits of
+	// their own. It is empty if the runs have no limit.
+	Lane       string
+	IsDeclared bool // Its program has declared a limit, defaults or a schedule.
+	IsTask     bool
+	HasMailbox bool
+	Grace      time.Duration // How long it may take to end after a cancel.
+
+	ArgumentHash uint64 // It identifies the type of its argument. Zero is unknown.
+	Prefetch     *bool  `cbor:",omitempty"`
+}
+
+// An Ask asks for a slot in the lane of an endpoint. Older nodes refuse an unknown field, so a new one must be omitted
+// while it is zero.
+type Ask struct {
+	Actor    identity.UUID
+	Endpoint string
+}
+
+// An Order is all that a manager wants of a slot so far.
+type Order struct {
+	Attempt *Attempt // Nil while the slot is only reserved.
+	// Lease is for how long from now the handler may go on. Zero is forever.
+	Lease time.Duration
+	// Revoke refuses the run, unless it has begun.
+	Revoke bool
+}
+
+// An Attempt names the call that uses a slot.
+type Attempt struct {
+	Run             identity.UUID
+	Number, Retries int
+	Tick            time.Time `cbor:",omitzero"`
+	After           *attempt.After
+	Awaited         *attempt.Awaited `cbor:",omitempty"`
+	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.
+	Timeout time.Duration
+}
+
+// A Report is the state of a slot.
+type Report struct {
+	IsGranted bool
+	IsBound   bool // The node has the Attempt.
+	IsRevoked bool // The handler will not begin.
+	HasBegun  bool
+	IsExpired bool // The node has canceled the handler at the end of its lease.
+	Progress  *attempt.Progress
+
+	// HasEnded says that the handler has returned, and that the fields below are set. All but Took are those of
+	// [attempt.Facts].
+	HasEnded bool
+	IsLate   bool
+	NoRetry  bool
+	RetryIn  time.Duration
+	Took     time.Duration // From the begin of the handler to its return.
+
+	IsMismatch bool
+
+	// Nodes of release 0.6.0 do not send what follows.
+	Stop      *[]byte `cbor:",omitempty"` // As [fault.Marshal] encodes it. The pointer keeps reports comparable.
+	IsClosing bool    `cbor:",omitempty"`
+	IsDone    bool    `cbor:",omitempty"`
+	HasFailed bool    `cbor:",omitempty"`
+}
+
+// SetFacts puts f into r. stop is the encoded f.Stop, or nil.
+func (r *Report) SetFacts(f attempt.Facts, stop *[]byte) {
+	r.Stop, r.IsClosing = stop, f.IsClosing
+	r.IsLate, r.IsMismatch = f.IsLate, f.IsMismatch
+	r.IsDone, r.HasFailed = f.IsDone, f.HasFailed
+	r.NoRetry, r.RetryIn = f.NoRetry, f.RetryIn
+}
+
+// Facts returns what r says about the end of the handler.
+func (r *Report) Facts() attempt.Facts {
+	f := attempt.Facts{
+		IsClosing: r.IsClosing, IsLate: r.IsLate, IsDone: r.IsDone, HasFailed: r.HasFailed,
+		NoRetry: r.NoRetry, RetryIn: max(0, r.RetryIn),
+		// A middleware may have turned the refusal into a final error.
+		IsMismatch: r.IsMismatch && !r.NoRetry,
+	}
+	if r.Stop != nil {
+		f.Stop, _ = fault.Unmarshal(*r.Stop) // If it is damaged, the answer of the call still ends the run.
+	}
+	return f
+}

@@ -1,0 +1,175 @@
+// Package runapi connects the typed runs and schedules of package cluster with the code that carries them out.
+//
+// That code needs a gateway, which programs that import only cluster must not link. So cluster sends an untyped
+// [Request] to a [Backend]: one in its process, one behind HTTPS, or that of another node. Requests and answers are
+// messages between nodes, so the names of their fields must stay, and a new field of a request is omitted while it is zero.
+package runapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+)
+
+// DefaultOwner owns the work of nodes that name no owner. Every machine may use its schedules, unless it is an excepted login.
+const DefaultOwner = "go"
+
+// CancelGrace is how long a [Call] waits for the end of its work after a cancel.
+//
+// Limit (go): Wait for the end of a canceled call of a client or a program: {}. `Call` returns `*TooSlow`.
+const CancelGrace = 10 * time.Second
+
+// A Backend makes one try to carry out a request; [Do] repeats it. It is safe for concurrent use.
+type Backend interface {
+	Try(ctx context.Context, r Request) Answer
+}
+
+// An Op is what a request does.
+type Op string
+
+// The operations on calls and runs.
+const (
+	Call     Op = "call"
+	Queue    Op = "queue"
+	Find     Op = "find"
+	List     Op = "list"
+	Wait     Op = "wait"
+	WaitTree Op = "wait-tree"
+	Tree     Op = "tree"
+	Cancel   Op = "cancel"
+	// ReadAfter answers with some lines of [attempt.AfterPath] as its Result.
+	ReadAfter Op = "read-after"
+)
+
+// The operations on schedules.
+const (
+	PutSchedule    Op = "put-schedule"
+	ListSchedules  Op = "list-schedules"
+	PauseSchedule  Op = "pause-schedule"
+	ResumeSchedule Op = "resume-schedule"
+	RunSchedule    Op = "run-schedule"
+	RemoveSchedule Op = "remove-schedule"
+)
+
+// IsAboutSchedules reports whether op reads or changes schedules.
+func (op Op) IsAboutSchedules() bool {
+	switch op {
+	case PutSchedule, ListSchedules, PauseSchedule, ResumeSchedule, RunSchedule, RemoveSchedule:
+		return true
+	default:
+		return false
+	}
+}
+
+// A Request is one operation on an endpoint of the actors with a name.
+type Request struct {
+	Op Op
+	Sender
+	Actor     string
+	Endpoint  string // Empty for the default endpoint of a program.
+	IsProgram bool
+
+	Arg     []byte   // JSON.
+	IsBytes bool     // Arg is raw bytes instead, which only a Call can have.
+	Command *Command // In place of Arg, for a program.
+	Options Options
+
+	Run      identity.UUID // For Queue, the id that the new run gets.
+	Poll     time.Duration // How long one try of Wait or WaitTree may wait.
+	Reason   string        // Of a cancel.
+	Kill     bool
+	Schedule string // Its name.
+	Cursor   string // From the previous page of List or ListSchedules.
+	Timing   Timing
+
+	IsChain bool   `cbor:",omitempty"` // A cancel covers the chain of Run.
+	States  string `cbor:",omitempty"` // List selects by these, which commas separate, and by Options.Label.
+
+	// These are for ReadAfter.
+	Awaited *attempt.Awaited `cbor:",omitempty"`
+	Part    string           `cbor:",omitempty"`
+	From    int              `cbor:",omitempty"`
+}
+
+// A Sender says in whose name a request acts. Over HTTPS only User counts, because the token names the owner.
+type Sender struct {
+	Owner, User string
+	Parent      identity.UUID // The run whose handler sends the request, or zero.
+	Origin      string        // Names the token that has started Parent; see package work.
+}
+
+// A Command says how to run a program. It has bytes, because its texts need not be UTF-8.
+type Command struct {
+	Args [][]byte
+	Env  map[string][]byte
+	Dir  []byte
+}
+
+// Options are those of cluster.RunOptions.
+type Options struct {
+	Retries                        int
+	RetryOn                        string
+	RetryDelay, Timeout, LostAfter time.Duration
+	DeployWait                     time.Duration
+	Delay, ExpiresIn               time.Duration
+	At                             time.Time
+	Priority                       int
+	Group, Label                   string
+	Replace                        bool
+	Unique, IdempotencyKey         string
+	UniqueWhile                    string
+	RequeueOnDrain                 bool
+	After                          []identity.UUID
+	AfterTree, AfterAny            bool
+}
+
+// A Timing says when a schedule queues runs.
+type Timing struct{ Cron, Timezone, Overlap string }
+
+// An Answer is the outcome of one try. It may have both an Output and a Failure.
+type Answer struct {
+	Failure    *Failure
+	IsOpen     bool // What the request waits for has not ended yet.
+	IsDraining bool // The node that has answered is about to leave.
+
+	Run       identity.UUID // The run that was queued, or the earlier one that stands for it.
+	Runs      []Run
+	Result    []byte // JSON.
+	Output    Output
+	Schedules []Schedule
+	Cursor    string // It is empty unless Runs or Schedules has a further page.
+}
+
+// An Output is what a program has written, and its exit status.
+type Output struct {
+	Stdout, Stderr []byte
+	ExitCode       int
+}
+
+// A Run has the fields of cluster.RunInfo.
+type Run struct {
+	ID, Parent                            identity.UUID
+	Actor, Endpoint, Label, State, Reason string
+	Canceller                             identity.ActorID
+	Attempt                               int
+	Progress                              Progress
+	Queued, Begun, Ended                  time.Time
+}
+
+// Progress is what a run has last reported.
+type Progress struct {
+	Done, Total int64
+	Text        string
+}
+
+// A Schedule has the fields of cluster.ScheduleInfo.
+type Schedule struct {
+	Name    string
+	Timing  Timing
+	Options Options
+	Paused  bool
+	Next    time.Time
+	LastRun identity.UUID
+}
