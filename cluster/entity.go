@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
 	"github.com/tandem-actors/tandem/internal/actor/nurseries"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 )
 
 // Named returns a portal that follows a name, such as that of an actor in a [Node.Singleton]. Each call or context
@@ -81,7 +81,7 @@ func (n *Node) follower(r *entity.Route) *Portal {
 func (p *Portal) follow(ctx context.Context, endpoint string, do func(p *Portal) error) (err error) {
 	if p.node.engine.Observer.Follows(ctx) { // Otherwise the series would only slow the call down.
 		var end func(error)
-		ctx, end = attempts.Begin(ctx)
+		ctx, end = refusals.Begin(ctx)
 		defer func() { end(err) }()
 	}
 	var last *attempt

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
@@ -34,7 +34,7 @@ import (
 // If name is "entity:KIND:KEY" and a node has that kind, do gets the actor of that entity; see [Node.Entity].
 // Spread does not know what do will call, so a new entity may start on a node without that endpoint.
 func (n *Node) Spread(ctx context.Context, name string, do func(p *Portal) error) (err error) {
-	ctx, end := attempts.Begin(ctx)
+	ctx, end := refusals.Begin(ctx)
 	defer func() { end(err) }()
 	if route := entity.Parse(name); route != nil {
 		isFound := false // After that, a NoHost may be the failure of do, which must not run again.

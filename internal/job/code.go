@@ -122,7 +122,7 @@ func splitRacedError(err error) (cause, answer error) {
 // isLateRefusal reports whether this node's timeout has passed before a refusal has arrived, from whichever actor.
 func isLateRefusal(err error) bool {
 	cause, answer := splitRacedError(err)
-	isRefusal := slices.ContainsFunc(refusals, func(why error) bool { return errors.Is(answer, why) })
+	isRefusal := slices.ContainsFunc(refusalErrors, func(why error) bool { return errors.Is(answer, why) })
 	return isRefusal && !isRemote(cause) && errors.Is(cause, context.DeadlineExceeded)
 }
 

@@ -90,7 +90,7 @@ func IsRefusal(p *cluster.Portal, spec *Spec, err error) bool {
 		return own.isRefusal
 	}
 	// The actor or its node turned the request away, for example because it is busy or lacks the endpoint.
-	for _, why := range refusals {
+	for _, why := range refusalErrors {
 		if p.Refused(err, why) {
 			return true
 		}
@@ -112,8 +112,8 @@ func IsRefusal(p *cluster.Portal, spec *Spec, err error) bool {
 	return isUnsent && !errors.As(err, new(*cluster.LinkLost))
 }
 
-// refusals are the errors with which a node or an endpoint can refuse work.
-var refusals = []error{cluster.ErrBusy, cluster.ErrDraining, cluster.ErrNotFound, cluster.ErrNoEndpoint, cluster.ErrWrongKind}
+// refusalErrors are the errors with which a node or an endpoint can refuse work.
+var refusalErrors = []error{cluster.ErrBusy, cluster.ErrDraining, cluster.ErrNotFound, cluster.ErrNoEndpoint, cluster.ErrWrongKind}
 
 // Refuse marks err, of which the caller knows that nothing has run, as a refusal. If code is empty, that of err counts.
 func Refuse(code Code, err error) error { return &codedError{code: code, isRefusal: true, err: err} }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -38,7 +38,7 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	}
 	// Several actors may refuse the work before one takes it. seriesCtx keeps a refusal from counting as an error in
 	// metrics until endSeries shows that it was final.
-	seriesCtx, endSeries := attempts.Begin(ctx)
+	seriesCtx, endSeries := refusals.Begin(ctx)
 	// known caches what earlier jobs learned about the actors' endpoints, which saves round trips.
 	r := &runner{ctx: calls.Unrecorded(seriesCtx), node: j.node, work: w, job: j, known: &j.table.known}
 	// This finds a worker and runs the work. The work may take the place of a job that waits for it, so that nested

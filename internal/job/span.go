@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -27,7 +27,7 @@ func (r *runner) span() trace.SpanContext {
 	if client := trace.SpanContextFromContext(r.ctx); client.IsValid() {
 		return client
 	}
-	return attempts.Of(r.ctx).Span()
+	return refusals.Of(r.ctx).Span()
 }
 
 // traceWait adds the wait of a job that has ended to its trace, if it had to wait.

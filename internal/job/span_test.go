@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 )
 
 // It is not parallel, because it replaces the global tracer provider.
@@ -20,9 +20,9 @@ func TestTraceWait_joinsTheTraceOfACallThatHasWaited(t *testing.T) {
 	recorder := tracetest.NewSpanRecorder()
 	otel.SetTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)))
 	call := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled})
-	ctx, end := attempts.Begin(t.Context())
+	ctx, end := refusals.Begin(t.Context())
 	defer end(nil)
-	attempts.Of(ctx).SetSpan(call)
+	refusals.Of(ctx).SetSpan(call)
 	r := &runner{ctx: ctx, work: &Work{Actor: "images"}, job: new(Job), end: End{MayHaveBegun: true}, assigned: time.Unix(13, 0)}
 	r.job.Endpoint, r.job.Since = "resize", time.Unix(10, 0)
 	for _, r.hasWaited = range []bool{false, true} {

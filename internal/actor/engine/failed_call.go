@@ -121,7 +121,7 @@ func (n *Node) withNode(actor identity.ActorID, err error) identity.ActorID {
 	} else if lost, ok := errors.AsType[*fault.LinkLost](err); ok {
 		sender = identity.ActorID{Node: lost.Peer}
 	}
-	isRefusal := slices.ContainsFunc(refusals, func(why error) bool { return errors.Is(err, why) })
+	isRefusal := slices.ContainsFunc(refusalErrors, func(why error) bool { return errors.Is(err, why) })
 	hasFailedToStart := actorname.IsEntity(actor.Name) && !isRefusal
 	if sender.UUID != n.ID.UUID || hasFailedToStart {
 		actor.Node = sender.Node

@@ -11,9 +11,9 @@ import (
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/mailbox"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
@@ -28,7 +28,7 @@ type Call struct {
 	ID       identity.UUID       // That of the context; if zero, it gets a new one.
 	GivesArg bool                // The caller does not change Arg, so an actor on this node may go without a copy.
 	Sent     func()              // If not nil, it is called when no later call can overtake this one.
-	Attempts *attempts.Series    // The series to which the call belongs; if nil, that of its ctx.
+	Attempts *refusals.Series    // The series to which the call belongs; if nil, that of its ctx.
 	Retrier  Retrier             // If nil, the history does not learn of a failure.
 }
 
@@ -156,7 +156,7 @@ func (n *Node) dial(ctx context.Context, kind actorcontext.Kind, c *Call) (*driv
 	}, cmp.Or(c.Buffer, n.Cfg.Buffer))
 	c.Options.begin(s)
 	if t := s.Trail(); !t.IsQuiet() && n.Observer.Follows(ctx) {
-		t.Attempts = cmp.Or(c.Attempts, attempts.Of(ctx))
+		t.Attempts = cmp.Or(c.Attempts, refusals.Of(ctx))
 	}
 	msg := s.Opening(ctx, kind, c.Arg, baggage)
 	msg.Turns = turns

@@ -46,8 +46,8 @@ var nodeRefusal = lazy.Regexp(`(?s)^(` +
 	`misuse: deadlock: the call would wait for itself: .*|` +
 	`wrong kind of endpoint: ".*" is (called, not opened|opened, not called))$`)
 
-// refusals are the error values that can say that an actor has run nothing.
-var refusals = []error{fault.ErrBusy, fault.ErrDraining, fault.ErrNotFound, fault.ErrNoEndpoint, fault.ErrWrongKind}
+// refusalErrors are the error values that can say that an actor has run nothing.
+var refusalErrors = []error{fault.ErrBusy, fault.ErrDraining, fault.ErrNotFound, fault.ErrNoEndpoint, fault.ErrWrongKind}
 
 // IsRefusal reports whether err proves that nothing has run on actor, for the reason why. See Portal.Refused of
 // package cluster.
@@ -63,7 +63,7 @@ func IsRefusal(err, why error, actor identity.ActorID) bool {
 		return u.actor == actor.UUID // An opening that was meant for another actor proves nothing about this one.
 	}
 	// err is neither remote nor unsent, so the caller has wrapped a refusal in an error of its own.
-	return slices.ContainsFunc(refusals, func(known error) bool { return errors.Is(why, known) })
+	return slices.ContainsFunc(refusalErrors, func(known error) bool { return errors.Is(why, known) })
 }
 
 // isRefusalOf reports whether the remote error e proves that nothing has run on actor, for the reason why. It is a
@@ -130,7 +130,7 @@ func outcome(ctx context.Context, err error, hasStarted bool) error {
 		actor = remote.Source
 	}
 	isRefusal := func(why error) bool { return IsRefusal(err, why, actor) }
-	if errors.As(err, new(unsentError)) || slices.ContainsFunc(refusals, isRefusal) || isRefusal(fault.ErrMisuse) {
+	if errors.As(err, new(unsentError)) || slices.ContainsFunc(refusalErrors, isRefusal) || isRefusal(fault.ErrMisuse) {
 		return ranError{err}
 	}
 	return err

@@ -11,9 +11,9 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
@@ -185,7 +185,7 @@ func (s *search) ignoresWants(ctx context.Context, host identity.ActorID) (bool,
 	if isKnown {
 		return isOld, nil
 	}
-	ctx, end := attempts.Probing(ctx)
+	ctx, end := refusals.Probing(ctx)
 	defer end()
 	_, _, err := s.node.Call(ctx, &engine.Call{Actor: host, Endpoint: wantsEndpoint})
 	if isOld = ctx.Err() == nil && errors.Is(err, fault.ErrNoEndpoint); err != nil && !isOld {

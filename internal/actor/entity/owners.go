@@ -7,9 +7,9 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
@@ -78,7 +78,7 @@ func (r *Router) setRule(kind string, rule keyRule) {
 
 // learnRule records the rule of the first host that answers.
 func (r *Router) learnRule(ctx context.Context, kind string, hosts []identity.ActorID) {
-	ctx, end := attempts.Probing(ctx)
+	ctx, end := refusals.Probing(ctx)
 	defer end()
 	for _, host := range hosts {
 		ctx, stop := context.WithTimeout(ctx, ruleTimeout)

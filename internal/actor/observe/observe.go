@@ -15,8 +15,8 @@ import (
 
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
@@ -73,7 +73,7 @@ type Trail struct {
 	isAnswered bool // Parent only: EndOpen has been called.
 	// IsListed says that a list of running work has shown it. Whoever has read that list needs an event for its end.
 	IsListed atomic.Bool
-	Attempts *attempts.Series // Parent only: the series to which the opening belongs, or nil.
+	Attempts *refusals.Series // Parent only: the series to which the opening belongs, or nil.
 	// begun is when the opening or the run began, by the clock of the meter. It is negated for the opener of a
 	// call, and 0 if nothing is being measured.
 	begun int64

@@ -8,9 +8,9 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 )
@@ -59,7 +59,7 @@ func (d *delivery) run() {
 		d.outbox.Node.Cfg.Logger.Warn("messages wait", d.attrs()...)
 	})
 	defer d.warning.Stop()
-	ctx, end := attempts.Probing(d.senderCtx()) // Refusals are mostly repeated, and fail reports the others.
+	ctx, end := refusals.Probing(d.senderCtx()) // Refusals are mostly repeated, and fail reports the others.
 	defer end()
 	for d.pending > 0 {
 		if d.backoff > 0 {

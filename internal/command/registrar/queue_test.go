@@ -56,7 +56,7 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 		answer any
 		want   string
 	}{
-		"lasting":         {queue.Status{Queues: waiting, Lasts: true}, ""},
+		"lasting":         {queue.Status{Queues: waiting, IsDurable: true}, ""},
 		"in memory":       {queue.Status{Queues: waiting}, "--state-dir"},
 		"nearly full":     {queue.Status{Bytes: 95, MaxBytes: 100}, "warning: the queue is 95 % full"},
 		"on hold":         {queue.Status{Queues: []queue.Queue{{Held: 1}}}, "warning: runs are on hold"},
@@ -76,7 +76,7 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 func TestStatus_showsQueuedRuns(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	s := queueState{Queue: &queue.Status{Lasts: true, Bytes: 1, MaxBytes: 8 << 20, Dispatcher: "r1", Queues: []queue.Queue{
+	s := queueState{Queue: &queue.Status{IsDurable: true, Bytes: 1, MaxBytes: 8 << 20, Dispatcher: "r1", Queues: []queue.Queue{
 		{Actor: "idle"}, {Actor: "model", Waiting: 7, Held: 2, Oldest: now.Add(-time.Minute)},
 	}}}
 	const want = "[[queue 7 waiting, 0 running, 1 of 8 MiB, served by r1] [queue model: 7 waiting, the oldest for 1m0s, no pool] [queue runs are on hold (2)"
@@ -115,7 +115,7 @@ func TestCheck_failsWhileUnknownRunsHoldUpOthers(t *testing.T) {
 	node := identity.NodeID{Name: "b", UUID: identity.New()}
 	for behind := range 2 {
 		got := checkQueue(t, queue.Status{
-			Lasts: true, Unknown: 1,
+			IsDurable: true, Unknown: 1,
 			Queues: []queue.Queue{{Actor: "job", Running: 1, Unknown: 1, Waiting: behind, Behind: behind}},
 			Silent: []queue.SilentNode{{Node: node, Runs: 1, Behind: behind, SettlesAt: time.Unix(0, 0)}},
 		})

@@ -145,7 +145,7 @@ func (s status) Table() cli.Table {
 	}
 	if h := s.History; !h.Oldest.IsZero() {
 		text := fmt.Sprintf("back to %s, %d MiB", h.Oldest.Format(time.RFC3339), (h.Bytes+1<<20-1)>>20)
-		if !h.Lasts {
+		if !h.IsDurable {
 			text += ", until this process ends"
 		}
 		t.Rows = append(t.Rows, []string{"history", text})

@@ -66,8 +66,7 @@ func (s *Status) Problems() (problems []string) {
 	if len(failing) > 0 {
 		problems = append(problems, fmt.Sprintf("runs fail at %s, but not on other nodes: tandem failures shows why", strings.Join(failing, ", ")))
 	}
-	// Lasts says that the queue is on a disk or in a database.
-	if sum.Waiting > 0 && !s.Lasts {
+	if sum.Waiting > 0 && !s.IsDurable {
 		problems = append(problems, fmt.Sprintf("the queued runs (%d) end with the last registrar: give registrars --state-dir, on Kubernetes with persistence, or --database", sum.Waiting))
 	}
 	return append(problems, s.Suspect.problems()...)

@@ -18,9 +18,9 @@ func TestProblems_areThoseThatNeedAnOperator(t *testing.T) {
 		want   string
 	}{
 		"empty, in memory": {queue.Status{Queues: of(queue.Queue{Running: 1})}, ""},
-		"without a pool":   {queue.Status{Lasts: true, Bytes: 89, MaxBytes: 100, Queues: of(queue.Queue{Waiting: 9})}, ""},
-		"nearly full":      {queue.Status{Lasts: true, Bytes: 90, MaxBytes: 100}, "90 % full"},
-		"on hold":          {queue.Status{Lasts: true, Queues: of(queue.Queue{Waiting: 9, Held: 4})}, "on hold (4)"},
+		"without a pool":   {queue.Status{IsDurable: true, Bytes: 89, MaxBytes: 100, Queues: of(queue.Queue{Waiting: 9})}, ""},
+		"nearly full":      {queue.Status{IsDurable: true, Bytes: 90, MaxBytes: 100}, "90 % full"},
+		"on hold":          {queue.Status{IsDurable: true, Queues: of(queue.Queue{Waiting: 9, Held: 4})}, "on hold (4)"},
 		"failing":          {queue.Status{Queues: of(queue.Queue{Failing: []string{"a"}})}, "at model@a, but"},
 		"unserved":         {queue.Status{Queues: of(queue.Queue{Unserved: []string{"no render"}})}, "model wait for a pool that takes them (no render)"},
 		"many failing":     {queue.Status{Queues: of(queue.Queue{Failing: strings.Fields("a b c d e f g")})}, "model@e, and 2 more"},

@@ -346,7 +346,7 @@ type Status struct {
 	Queues     []Queue `json:"queues" cbor:"1,keyasint,omitempty" doc:"One for each name that has queued runs, or for which runs are accepted."`
 	Bytes      int64   `json:"bytes" cbor:"2,keyasint,omitempty" doc:"How much room the waiting runs take."`
 	MaxBytes   int64   `json:"max_bytes" cbor:"3,keyasint,omitempty" doc:"At this size, further runs are refused."`
-	Lasts      bool    `json:"lasts" cbor:"4,keyasint,omitempty" doc:"Whether the queue is on a disk or in a database. Otherwise it ends with the last registrar."`
+	IsDurable  bool    `json:"lasts" cbor:"4,keyasint,omitempty" doc:"Whether the queue is on a disk or in a database. Otherwise it ends with the last registrar."`
 	Dispatcher string  `json:"dispatcher" cbor:"5,keyasint,omitempty" doc:"The registrar that gives runs to nodes now."`
 
 	Unknown int          `json:"unknown,omitempty" cbor:"16,keyasint,omitempty" doc:"Runs whose nodes do not answer, also those that were never queued."`

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -30,7 +30,7 @@ func (s Starter) StartJob(ctx context.Context, j *job.Job, w job.Work) (run jour
 // lacks the last, so that no second run can start.
 func (s Starter) QueueJob(ctx context.Context, w job.Work) (run journal.Run, end job.End) {
 	// Group the tries into one series, so that a refusal counts as a failure only if all of them fail.
-	ctx, endAttempts := attempts.Begin(ctx)
+	ctx, endAttempts := refusals.Begin(ctx)
 	var last job.Spec
 	queue := func(spec job.Spec) (err error) {
 		last = spec

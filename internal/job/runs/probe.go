@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
@@ -21,7 +21,7 @@ type Endpoints string
 // the refusal. It reports false if the call ends in any other way.
 func Probe(ctx context.Context, p *cluster.Portal) (Endpoints, bool) {
 	// Mark the call as one whose refusal is expected, and no failure.
-	probing, end := attempts.Probing(calls.Unrecorded(ctx))
+	probing, end := refusals.Probing(calls.Unrecorded(ctx))
 	_, err := probe.Call(probing, p, cluster.None{})
 	end()
 	if !p.Refused(err, cluster.ErrNoEndpoint) {

@@ -87,8 +87,7 @@ func describeBatch(found []order.Batch) queue.Answer {
 	for _, b := range found {
 		sum.Limit, sum.Paused = max(sum.Limit, b.Limit), sum.Paused || b.Setting.Paused
 		sum.Waiting += b.Waiting
-		// Held counts the waiting runs that need an operator's release, because they may have run already.
-		sum.Held += b.Held
+		sum.Held += b.OnHold
 		sum.Running += b.Working
 	}
 	return queue.Answer{Batch: &sum}

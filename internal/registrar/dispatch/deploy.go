@@ -136,7 +136,7 @@ func (s *queueState) checkDeployWaits() {
 			continue
 		}
 		hasNeed := func(k *order.Kind) bool {
-			isDue := !k.Held && !k.Later
+			isDue := !k.IsOnHold && !k.IsNotDue
 			return isDue && n == need{order.Subqueue{Actor: k.Actor, Owner: k.Owner()}, k.Wanted()}
 		}
 		getsLastTry := func(a identity.ActorID) bool { return s.offers.hasMismatched(a.UUID, needs) }

@@ -11,12 +11,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// release lets the selected runs start. Queued runs from a backup (Held) need this approval by an operator, because
+// release lets the selected runs start. Queued runs from a backup need this approval by an operator, because
 // they may have run already. A single run is released at once, if it matches the rest of the selection and no cancel
 // took it out of the dispatch order. Any other selection is released in portions over the next commits, unless an
 // earlier copy of the request already began that.
 func (s *queueState) release(of queue.Selection) queue.Answer {
-	selects := func(k *order.Kind) bool { return k.Held && matches(of, k) }
+	selects := func(k *order.Kind) bool { return k.IsOnHold && matches(of, k) }
 	release := func(e *store.Entry) bool { // Only its record tells the entity of a run.
 		isOfOtherKey := actorname.IsEntity(of.Actor) && isQueued(e) && e.Record.Run.Actor.Name != actorname.Canonical(of.Actor)
 		return !isOfOtherKey && s.releaseOne(e)
@@ -83,7 +83,7 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 // store that such a run started or finished after the backup, which ends the wait.
 func (s *queueState) checkHeld(ctx context.Context) error {
 	if len(s.maintenance.held) == 0 {
-		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.Held })
+		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.IsOnHold })
 	}
 	ids := s.maintenance.held[:min(len(s.maintenance.held), roundRuns)]
 	s.maintenance.held = s.maintenance.held[len(ids):]

@@ -91,7 +91,7 @@ func (s *queueState) beginHolds(ctx context.Context) error {
 
 // holdOpenRuns puts on hold all runs that have not begun, and the retries of the others, in as many commits as needed.
 func (s *queueState) holdOpenRuns(ctx context.Context) error {
-	open := append(s.order.List(func(k *order.Kind) bool { return !k.Held }), s.assigned.ids()...)
+	open := append(s.order.List(func(k *order.Kind) bool { return !k.IsOnHold }), s.assigned.ids()...)
 	for ids := range slices.Chunk(open, roundAssigned) {
 		if err := s.round.read(ctx, slices.Clone(ids)); err != nil {
 			return err

@@ -217,7 +217,7 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 
 // checkRefusals fails runs whose endpoint is probably a typo: all live actors of the name refused it for
 // refusalTimeout, and no actor ever had it. The runs end through endAll. Runs that do not need an actor yet are spared:
-// those that are not due (Later), and those from a backup that await an operator's approval (Held). Other refused runs
+// those that are not due or on hold. Other refused runs
 // wait for a suitable pool.
 //
 // An actor is not asked again for refusalTimeout after it refused, so its refusal is kept twice as long, which gives it
@@ -237,7 +237,7 @@ func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkCh
 		case ot.round.now.Sub(refused.since) >= refusalTimeout && ot.pools.mayBeTypo(n.Actor, n.endpoint):
 			ids := ot.order.Extract(func(k *order.Kind) bool {
 				hasNeed := k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner
-				isDue := !k.Held && !k.Later
+				isDue := !k.IsOnHold && !k.IsNotDue
 				return hasNeed && isDue && k.Needs.Deploy == ""
 			})
 			endAll(ids, ending{state: journal.RunFailed, reason: "never begun: " + refused.why})

@@ -302,7 +302,7 @@ func revise(e *store.Entry, step int) *store.Entry {
 func orderOf(e *store.Entry) *order.Run {
 	r := &e.Record.Run
 	// A run restored from a backup is held until an operator releases it, because it may have run already.
-	o := &order.Run{ID: r.ID, SortID: e.SortID, Group: r.Group, Kind: order.Kind{Actor: actorname.Queue(r.Actor.Name), By: r.By, Batch: r.Batch, Priority: r.Priority, Held: e.Restored}}
+	o := &order.Run{ID: r.ID, SortID: e.SortID, Group: r.Group, Kind: order.Kind{Actor: actorname.Queue(r.Actor.Name), By: r.By, Batch: r.Batch, Priority: r.Priority, IsOnHold: e.Restored}}
 	if w := e.Waiting; w != nil {
 		o.Endpoint = endpointOf(w)
 		// Order is the position in its group, Replace cancels the group's older runs, and AtOnce limits its batch.
@@ -310,17 +310,16 @@ func orderOf(e *store.Entry) *order.Run {
 		o.Replace, o.Reach = w.Replace, extrasOf(w).Reach
 		o.AtOnce = w.AtOnce
 		// A run that an operator released is exempt from the limit on waiting time.
-		o.Lasts = w.Released
+		o.WasOnHold = w.Released
 		// The run may need a node that stops work when cut off from the registrars (Lease). Plan says that it has
 		// options such as retries. Avoid names a node that must not get it.
 		o.Needs = order.Needs{Lease: w.Limits.NeedsLease(), Plan: w.Plan != nil, Avoid: w.Avoid}
 		o.Needs.Mismatched, o.Needs.Deploy = deployNeeds(w)
 		o.CanWaitAtNode = canWaitAtNode(e)
-		// Later means not due, as during a delay or an unfinished dependency.
-		o.Later = isLater(e)
+		o.IsNotDue = isLater(e)
 		// Ids begin with a timestamp, so the time is given as an id. Runs with equal facts share one list (lane), and
 		// rounding to the minute keeps the lists few.
-		if !o.Later && !w.Due.IsZero() {
+		if !o.IsNotDue && !w.Due.IsZero() {
 			o.Due = store.FirstID(w.Due.Truncate(time.Minute))
 		}
 	}

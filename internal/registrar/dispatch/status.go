@@ -15,16 +15,15 @@ import (
 func (s *queueState) status(isSample bool) *queue.Status {
 	// CountsUnknown tells clients that runs on silent nodes are counted, which release 0.4 did not do.
 	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
-	// Lasts says that the storage is durable.
-	status.MaxBytes, status.Lasts = s.cfg.Room()
+	status.MaxBytes, status.IsDurable = s.cfg.Room()
 	// unserved has, by actor name, the reasons why all live actors refuse some runs.
 	counts, unserved := s.order.Counts(), s.offers.unserved()
 	names := slices.Concat(s.pools.knownNames(), slices.Collect(maps.Keys(counts)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		c, oldest := counts[name], time.Time{}
-		// Later counts the waiting runs that are not due. Oldest is an id, which has a timestamp.
-		if c.Waiting > c.Later {
+		// Oldest is an id, which has a timestamp.
+		if c.Waiting > c.NotDue {
 			oldest = identity.Born(c.Oldest)
 		}
 		actors := 0
@@ -33,7 +32,7 @@ func (s *queueState) status(isSample bool) *queue.Status {
 			actors = len(s.pools.actorsOf(name))
 		}
 		status.Queues = append(status.Queues, queue.Queue{
-			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.Held, Later: c.Later, Running: c.Working, Oldest: oldest,
+			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.OnHold, Later: c.NotDue, Running: c.Working, Oldest: oldest,
 			Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
 		})
 	}

@@ -26,7 +26,7 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	r, o := &e.Record.Run, orderOf(e)
 	switch {
 	// The run was restored from a copy that may be outdated, such as a backup.
-	case o.Held:
+	case o.IsOnHold:
 		return &journal.Wait{Cause: journal.WaitHold, Text: "it is on hold until an operator releases it, because it may have run already"}, nil
 	case e.Waiting.IsDelayed && r.NotBefore.After(now):
 		return delayOf(r), nil
@@ -36,7 +36,7 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 		text := fmt.Sprintf("it follows run %s, which has the same unique text", journal.Short(e.Waiting.Follows))
 		return &journal.Wait{Cause: journal.WaitAfter, Run: e.Waiting.Follows, Text: text}, nil
 	// The run is still marked as not due, but the dispatcher is about to wake or end it.
-	case o.Later:
+	case o.IsNotDue:
 		return nil, nil
 	}
 	waiter := &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted()}

@@ -16,8 +16,8 @@ func (h *History) CheckComplete() error {
 	switch status := h.entries.Status(); {
 	case status.Lost > 0:
 		return uncertain.Errorf("registrar %s has lost records, and no copy has replaced them", h.cfg.Self.Name)
-	// Lasts is false for a temporary file. The error of a failed read takes precedence.
-	case f.Incomplete == nil && h.cfg.Store.Dir != "" && !status.Lasts:
+	// IsDurable is false for a temporary file. The error of a failed read takes precedence.
+	case f.Incomplete == nil && h.cfg.Store.Dir != "" && !status.IsDurable:
 		return uncertain.Errorf("registrar %s cannot use the history in its state directory", h.cfg.Self.Name)
 	}
 	return f.Incomplete

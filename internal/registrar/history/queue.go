@@ -39,7 +39,7 @@ func (h *History) isLeader() bool {
 
 // queueRoom returns the function for [dispatch.Config].Room. The queue may take three quarters of the history's size.
 func (h *History) queueRoom() func() (int64, bool) {
-	lasts := sync.OnceValue(func() bool { return h.entries.Status().Lasts && !h.cfg.IsTemporary }) // There is a file when a leader term has begun.
+	lasts := sync.OnceValue(func() bool { return h.entries.Status().IsDurable && !h.cfg.IsTemporary }) // There is a file when a leader term has begun.
 	return func() (int64, bool) { return store.QueueShare(h.entries.Limit()), lasts() }
 }
 

@@ -18,17 +18,17 @@ type History interface {
 
 // A HistoryStatus describes the history of a registrar.
 type HistoryStatus struct {
-	Oldest time.Time `json:"oldest" doc:"How far back it reaches."`
-	Bytes  int64     `json:"bytes" doc:"How much of its file is in use."`
-	Lasts  bool      `json:"lasts" doc:"Whether the file outlives the process."`
-	Lost   uint64    `json:"lost,omitempty" doc:"How many records it has lost, and not copied back from other registrars."`
-	Short  bool      `json:"short,omitempty" doc:"Whether its limit on the size has removed records that are younger than its limit on the age."`
-	Error  string    `json:"error,omitempty" doc:"What is wrong with the file, or what it has lost."`
+	Oldest    time.Time `json:"oldest" doc:"How far back it reaches."`
+	Bytes     int64     `json:"bytes" doc:"How much of its file is in use."`
+	IsDurable bool      `json:"lasts" doc:"Whether the file outlives the process."`
+	Lost      uint64    `json:"lost,omitempty" doc:"How many records it has lost, and not copied back from other registrars."`
+	Short     bool      `json:"short,omitempty" doc:"Whether its limit on the size has removed records that are younger than its limit on the age."`
+	Error     string    `json:"error,omitempty" doc:"What is wrong with the file, or what it has lost."`
 }
 
 // describeHistory converts the status of the store to its form in the API.
 func describeHistory(status store.Status) HistoryStatus {
-	h := HistoryStatus{Oldest: status.Oldest, Bytes: status.Bytes, Lasts: status.Lasts, Lost: status.Lost, Short: status.Short}
+	h := HistoryStatus{Oldest: status.Oldest, Bytes: status.Bytes, IsDurable: status.IsDurable, Lost: status.Lost, Short: status.Short}
 	if status.Problem != nil {
 		h.Error = status.Problem.Error()
 	}

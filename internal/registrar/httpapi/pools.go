@@ -105,8 +105,7 @@ func (s *Server) describePools(name string) Pools {
 	if found.queueErr != nil {
 		list.QueueError = found.queueErr.Error()
 	} else {
-		// Lasts says that the queue survives a restart.
-		list.QueueLasts = new(found.queue.Lasts)
+		list.QueueLasts = new(found.queue.IsDurable)
 		if found.queue.Total().Held > 0 {
 			list.QueueHold = found.queue.Hold.Reason()
 		}

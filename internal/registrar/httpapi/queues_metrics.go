@@ -59,8 +59,8 @@ var (
 )
 
 // collectQueue sends the metrics of the queue. It leaves out those that it does not know, because an autoscaler would
-// believe a zero. To bound the number of series, only the actor names with the most runs get their own. Lasts says that
-// the queue survives a restart. Of the waiting runs, Ready ones need only a worker, Later ones are not due, Held ones
+// believe a zero. To bound the number of series, only the actor names with the most runs get their own.
+// Of the waiting runs, Ready ones need only a worker, Later ones are not due, Held ones
 // need an operator's approval, and Behind ones wait for runs on nodes that do not answer. SettlesAt is when the last
 // run of such a node counts as lost. Failing lists the nodes on which runs fail unusually often.
 func (m *metrics) collectQueue(send func(d description, value float64, labels ...string)) {
@@ -72,7 +72,7 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 	if err != nil {
 		return
 	}
-	send(metricQueueLasts, oneIf(s.Lasts))
+	send(metricQueueLasts, oneIf(s.IsDurable))
 	send(metricQueueBytes, float64(s.Bytes))
 	send(metricQueueMaxBytes, float64(s.MaxBytes))
 	if s.Total().Held > 0 {

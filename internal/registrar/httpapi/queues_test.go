@@ -40,7 +40,7 @@ func TestQueueMetrics_countRunsAlsoWithoutAPool(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		got := queueSeries(func(context.Context) (queue.Status, error) {
-			return queue.Status{Bytes: 5, MaxBytes: 50, Lasts: true, Hold: queue.Hold{Cause: queue.HoldRollback}, Queues: []queue.Queue{
+			return queue.Status{Bytes: 5, MaxBytes: 50, IsDurable: true, Hold: queue.Hold{Cause: queue.HoldRollback}, Queues: []queue.Queue{
 				{Actor: "empty"},
 				{Actor: "skewed", Waiting: 1, Oldest: time.Now().Add(time.Hour)},
 				{Actor: "m", Waiting: 9, Ready: 6, Held: 2, Later: 1, Running: 3, Oldest: time.Now().Add(-time.Minute), Failing: []string{"a"}},

@@ -5,7 +5,7 @@ import "time"
 // supervise enforces the deadlines of w after each event. A busy worker is stopped if a canceled job does not end in
 // time, or if a cancel broke the worker and its other jobs have had their time to finish. An idle worker is stopped if
 // it is due for replacement, or a reload needs its place in the pool (yielding). The idle timeout applies only while no
-// job waits, except to an extra worker for nested calls (isFurther), which never serves the queue.
+// job waits, except to an extra worker for nested calls, which never serves the queue.
 //
 // A worker that was silent for too long gets a ping, and is stopped if it does not answer in time.
 func (m *Machine) supervise(w *worker) {
@@ -29,7 +29,7 @@ func (m *Machine) supervise(w *worker) {
 		m.stop(w, w.retiring, 0)
 	case w.yielding:
 		m.stop(w, Outdated, 0)
-	case m.isPast(w.idleDeadline()) && (m.queue.Demand() == 0 || w.gen.isFurther):
+	case m.isPast(w.idleDeadline()) && (m.queue.Demand() == 0 || w.gen.isExtra):
 		// The slot stays empty until a job needs it.
 		w.gen.slots[w.slot].asleep = true
 		m.stop(w, Idle, 0)

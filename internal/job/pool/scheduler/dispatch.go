@@ -201,21 +201,21 @@ func (w *worker) takesJobs() bool {
 func (w *worker) isIdleAndPinged() bool { return len(w.jobs) == 0 && !w.pinged.IsZero() }
 
 // isServing reports whether any worker is ready for the queue, even if it takes no job at the moment. Workers that a
-// reload has outdated do not count. Neither do the extra workers beyond the pool's size (isFurther), which run only
+// reload has outdated do not count. Neither do the extra workers beyond the pool's size (isExtra), which run only
 // work that other jobs wait for.
 func (m *Machine) isServing() bool {
 	for _, w := range m.workers {
-		if w.state == ready && w.retiring != Outdated && !w.gen.isFurther {
+		if w.state == ready && w.retiring != Outdated && !w.gen.isExtra {
 			return true
 		}
 	}
 	return false
 }
 
-// room returns how many more jobs of the queue w can take now. An extra worker beyond the pool's size (isFurther) takes
+// room returns how many more jobs of the queue w can take now. An extra worker beyond the pool's size (isExtra) takes
 // none: it is only for work that running jobs wait for.
 func (m *Machine) room(w *worker) int {
-	if w.gen.isFurther {
+	if w.gen.isExtra {
 		return 0
 	}
 	// A regular worker has as much room for queued jobs as for work that running jobs wait for.

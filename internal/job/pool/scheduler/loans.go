@@ -104,7 +104,7 @@ func (m *Machine) freeForQueue() int { return m.leftForQueue(m.freePlaces()) }
 // A further worker is an extra one, beyond the pool's size.
 func (m *Machine) leftForQueue(n int) int {
 	for _, w := range m.workers {
-		if n == 0 || !w.gen.isFurther {
+		if n == 0 || !w.gen.isExtra {
 			continue
 		}
 		for _, j := range w.jobs {
@@ -268,7 +268,7 @@ func (m *Machine) countLoanCapacity() loanCapacity {
 				s.use(j.lender, j.depth)
 			}
 		}
-		if !w.gen.isFurther {
+		if !w.gen.isExtra {
 			continue
 		}
 		s.workers++
@@ -295,7 +295,7 @@ func (m *Machine) countLoanCapacity() loanCapacity {
 // holds for a further worker, and for nil, which is one yet to start. A spare ordinary worker adds no load beyond the
 // pool's size, so it counts only if owners have a limit.
 func (m *Machine) takesSeat(w *worker) bool {
-	return w == nil || w.gen.isFurther || m.current.Policy.Workers > 0
+	return w == nil || w.gen.isExtra || m.current.Policy.Workers > 0
 }
 
 // provideWorker finds a worker for the loan l, which is a request to run work in place of the job that waits for it,
@@ -365,7 +365,7 @@ func (m *Machine) grant(l *loan, w *worker) {
 // running jobs wait for. Preferring the oldest lets the others become idle and stop.
 func (m *Machine) furtherWithRoom() *worker {
 	for _, w := range m.workers {
-		if w.gen.isFurther && m.roomForLoans(w) > 0 {
+		if w.gen.isExtra && m.roomForLoans(w) > 0 {
 			return w
 		}
 	}
@@ -376,7 +376,7 @@ func (m *Machine) furtherWithRoom() *worker {
 // ordinary ones. The worker gets its own copy of the pool's settings, with an idle timeout of at most furtherIdle. If
 // id is not 0, the worker exists only for that job.
 func (m *Machine) startFurther(id uint64) *worker {
-	g := &generation{Rules: m.current.Rules, slots: make([]slot, 1), isFurther: true, firstSlot: m.current.Workers}
+	g := &generation{Rules: m.current.Rules, slots: make([]slot, 1), isExtra: true, firstSlot: m.current.Workers}
 	g.IdleTimeout = min(cmp.Or(g.IdleTimeout, furtherIdle), furtherIdle)
 	for slices.ContainsFunc(m.workers, func(w *worker) bool { return w.gen.firstSlot+w.slot == g.firstSlot }) {
 		g.firstSlot++

@@ -44,7 +44,7 @@ type process struct {
 	jobs, unanswered, cleaned []uint64
 }
 
-func (w *process) isFurther() bool { return w.slot >= w.rules.Workers }
+func (w *process) isExtra() bool { return w.slot >= w.rules.Workers }
 
 func newSimulation(r Rules, reloads ...Rules) (*simulation, error) {
 	s := &simulation{
@@ -253,11 +253,11 @@ func (s *simulation) start(o Order) (wrong string) {
 	}
 	further := 0
 	for _, other := range s.workers {
-		if other.isFurther() {
+		if other.isExtra() {
 			further++
 		}
 	}
-	if w.isFurther() && (!s.lends || further >= w.rules.Further) {
+	if w.isExtra() && (!s.lends || further >= w.rules.Further) {
 		return "too many further workers"
 	}
 	for _, other := range s.workers {

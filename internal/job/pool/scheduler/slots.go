@@ -21,7 +21,7 @@ type generation struct {
 	slots []slot
 	live  int // How many workers it has.
 
-	isFurther bool // It stands for one further worker; see loans.go.
+	isExtra   bool // It stands for one worker beyond the limit, for work that running jobs wait for.
 	firstSlot int  // The number by which its first slot is known outside the machine.
 
 	backoff         backoff   // It counts the failures that have left no slot able to start, and delays all slots.
@@ -74,10 +74,9 @@ func (m *Machine) start(g *generation, slot int, id uint64) {
 	g.slots[slot].occupied = true
 	g.live++
 	m.workers = append(m.workers, w)
-	// Trial tells the pool to use the rules of a pending reload. A worker added for work that running jobs wait for
-	// (isFurther) also has a generation of its own, but that is a copy of the current rules. slot is an index into
-	// g.slots, and the pool numbers these from firstSlot.
-	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: g.firstSlot + slot, Trial: g != m.current && !g.isFurther})
+	// Trial tells the pool to use the rules of a pending reload. An extra worker also has a generation of its own, but that
+	// is a copy of the current rules. slot is an index into g.slots, and the pool numbers these from firstSlot.
+	m.order(Order{Action: Start, Worker: w.id, Job: id, Slot: g.firstSlot + slot, Trial: g != m.current && !g.isExtra})
 }
 
 // markReady records that w is ready for jobs. That shows that workers can start, so the pool's backoff ends. If w is
@@ -126,9 +125,9 @@ func (m *Machine) recordFailure(w *worker) {
 		return
 	}
 	g, s := w.gen, &w.gen.slots[w.slot]
-	// The pool starts extra workers (isFurther) for work that its running jobs wait for. If one fails before its first
+	// The pool starts extra workers for work that its running jobs wait for. If one fails before its first
 	// job, no other is started for a while.
-	if g.isFurther && w.jobsGiven == 0 {
+	if g.isExtra && w.jobsGiven == 0 {
 		m.lending.pausedUntil = m.now.Add(furtherPause)
 	}
 	if w.state == ready && m.now.Sub(w.born) > stableAge {

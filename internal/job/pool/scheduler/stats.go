@@ -14,7 +14,7 @@ func (m *Machine) Stats() Stats {
 	s := Stats{Capacity: g.Workers * g.Concurrency, Suspect: g.suspects, Queued: m.queue.Waiting(), Share: m.queue.Share()}
 	for _, w := range m.workers {
 		// A further worker is an extra one for work that running jobs wait for.
-		if w.gen.isFurther {
+		if w.gen.isExtra {
 			s.Further++
 		}
 		switch {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
 	leases "github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -31,7 +31,7 @@ func (c *actorCatalog) describe(ctx context.Context, actor identity.ActorID) (go
 		return d, nil
 	}
 	p := c.node.Portal(actor)
-	probing, end := attempts.Probing(ctx)
+	probing, end := refusals.Probing(ctx)
 	defer end()
 	d, err := describeActor.Call(probing, p, actor.UUID)
 	if err != nil && !p.Refused(err, cluster.ErrNoEndpoint) && !p.Refused(err, cluster.ErrNotFound) {
@@ -44,7 +44,7 @@ func (c *actorCatalog) describe(ctx context.Context, actor identity.ActorID) (go
 // describeEndpoint returns what one endpoint of p declares, without a cache. It is nil for a node of release 0.5.0, and zero
 // if the endpoint or the actor is missing, which the call will then say.
 func describeEndpoint(ctx context.Context, p *cluster.Portal, name string) (*goworker.Endpoint, error) {
-	probing, end := attempts.Probing(ctx)
+	probing, end := refusals.Probing(ctx)
 	defer end()
 	d, err := describeActor.Call(probing, p, p.ID().UUID)
 	if p.Refused(err, cluster.ErrNoEndpoint) {

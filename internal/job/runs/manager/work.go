@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/actor/attempts"
+	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -84,7 +84,7 @@ func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	// The name of an endpoint does not say whether it streams (a task) or answers once (a function), so RunOn may try
 	// both. These calls form one series, so that a refused try is no error in spans and metrics. endSeries sets the
 	// error that these record.
-	trying, endSeries := attempts.Begin(r.ctx)
+	trying, endSeries := refusals.Begin(r.ctx)
 	w := &job.Work{Spec: *spec, Expect: expect, Window: runs.Window, Prepare: c.prepare, Serve: c.serve}
 	if m.keyedPool(r.assignment) != nil { // The worker may be on another node.
 		w.Logs = func(o job.Output) { m.print(r, o) }

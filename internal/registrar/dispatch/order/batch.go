@@ -117,9 +117,7 @@ func (m *Machine) HasBatch(id identity.UUID) bool { return m.batchesWithID[id] >
 // IsOpen reports whether the owner in key has a waiting or running run in that batch.
 func (m *Machine) IsOpen(key BatchKey) bool { return m.batches[key] != nil }
 
-// Batches describes the batches with that id, one for each owner. Waiting includes the Held runs, which need an
-// operator's release because they may have run already. Both are summed over the batch's lanes, its lists of waiting
-// runs.
+// Batches describes the batches with that id, one for each owner. Waiting includes the runs on hold.
 func (m *Machine) Batches(id identity.UUID) (found []Batch) {
 	for key, b := range m.batches {
 		if key.ID != id {
@@ -128,8 +126,8 @@ func (m *Machine) Batches(id identity.UUID) (found []Batch) {
 		state := Batch{Key: key, Setting: b.setting, Limit: b.limit(), Count: Count{Working: b.working}}
 		for l := range b.lanes {
 			state.Waiting += l.len()
-			if l.Held {
-				state.Held += l.len()
+			if l.IsOnHold {
+				state.OnHold += l.len()
 			}
 		}
 		found = append(found, state)

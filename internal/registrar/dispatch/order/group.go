@@ -49,7 +49,7 @@ func (g *group) indexOf(id identity.UUID) int {
 // IsGroupHeld reports whether the run id waits in a group whose first waiting run is on hold.
 func (m *Machine) IsGroupHeld(id identity.UUID) bool {
 	g := m.grouped[id]
-	return g != nil && len(g.members) > 0 && g.members[0].lane.Held
+	return g != nil && len(g.members) > 0 && g.members[0].lane.IsOnHold
 }
 
 // GroupOf returns the group of a waiting run, or "".
@@ -83,9 +83,9 @@ func (m *Machine) NextOrder(r *Run, now int64) int64 {
 // like r, must have r as not startable. While the stored runs are being loaded, joinGroup only appends, and sorting
 // follows later. A new first member takes the turn from the previous one.
 //
-// With Replace, r supersedes the older runs of its group, unless it waits for an operator to release it (Held).
+// With Replace, r supersedes the older runs of its group, unless it is on hold.
 func (m *Machine) joinGroup(r *Run, l *lane) {
-	g, next := m.groupOf(r), member{r.ID, l, r.Order, r.Replace && !r.Held, r.Reach}
+	g, next := m.groupOf(r), member{r.ID, l, r.Order, r.Replace && !r.IsOnHold, r.Reach}
 	m.grouped[r.ID] = g
 	m.memoryBytes += memberCost + len(r.Group)
 	i := len(g.members)

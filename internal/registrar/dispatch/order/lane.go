@@ -25,11 +25,10 @@ func (l *lane) has(key identity.UUID) bool { return l.ready.has(key) || l.parked
 
 func (l *lane) cost() int { return laneCost + len(l.Actor) + len(l.Endpoint) + len(l.By) }
 
-// startable returns how many runs of l could start now: none if they wait for an operator's release (Held) or for a
-// time or other runs (Later), and no more than their batch allows.
+// startable returns how many runs of l could start now: no more than their batch allows.
 func (l *lane) startable() int {
 	switch {
-	case l.Held || l.Later:
+	case l.IsOnHold || l.IsNotDue:
 		return 0
 	case l.batch != nil:
 		return min(len(l.ready), l.batch.room())

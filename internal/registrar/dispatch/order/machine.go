@@ -46,11 +46,11 @@ type Kind struct {
 	Actor, Endpoint, By string
 	Batch               identity.UUID
 	Priority            int
-	Held                bool
-	Later               bool          // It is not due. It keeps its position in its group.
+	IsOnHold            bool
+	IsNotDue            bool          // It waits for a time or for other runs, and keeps its position in its group.
 	Needs               Needs         // Take and Ready know its endpoint by a longer name; see [Split].
 	Due                 identity.UUID // Unless it is zero, the run is as old as this id.
-	Lasts               bool          // ExtractOlder leaves it alone, as it does one that is held.
+	WasOnHold           bool          // ExtractOlder leaves it alone.
 	CanWaitAtNode       bool          // Its own options do not rule out a prefetch.
 }
 
@@ -189,7 +189,7 @@ func (m *Machine) RemoveAll(ids []identity.UUID) {
 // whether it did. It searches each list of such runs, including those that wait behind others of their group.
 func (m *Machine) RemoveHeld(id identity.UUID) bool {
 	for _, l := range m.lanes {
-		if l.Held && l.has(m.keyOf(id)) {
+		if l.IsOnHold && l.has(m.keyOf(id)) {
 			m.remove(l, id)
 			return true
 		}
@@ -349,9 +349,8 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 // begin with a timestamp, so they compare by time.
 func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
 	for _, l := range m.lanes {
-		// Runs that wait for an operator's release (Held), once did so (Lasts), or are not due (Later) did not spend
-		// their time waiting for a worker.
-		if l.Held || l.Later || l.Lasts {
+		// These runs did not spend their time waiting for a worker.
+		if l.IsOnHold || l.IsNotDue || l.WasOnHold {
 			continue
 		}
 		for l.len() > 0 && compare(l.waitingSince(), limit) < 0 {

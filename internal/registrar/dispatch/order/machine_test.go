@@ -42,7 +42,7 @@ func (m *model) mayBegin(r *Run) bool {
 	if setting.Limit != nil {
 		limit = *setting.Limit
 	}
-	return !r.Held && !setting.Paused && (limit == 0 || inBatch < limit)
+	return !r.IsOnHold && !setting.Paused && (limit == 0 || inBatch < limit)
 }
 
 func (m *model) next(subqueue Subqueue, endpoints []string) (first *Run) {
@@ -59,7 +59,7 @@ func (m *model) next(subqueue Subqueue, endpoints []string) (first *Run) {
 
 func (m *model) isReplaced(r *Run) bool {
 	for _, w := range m.waiting {
-		if w.Replace && !w.Held && inGroup(r, w) && r.Order < w.Order {
+		if w.Replace && !w.IsOnHold && inGroup(r, w) && r.Order < w.Order {
 			return true
 		}
 	}
@@ -75,7 +75,7 @@ func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))]
 func randomRun(rng *rand.Rand, step int) *Run {
 	r := &Run{ID: id(1000*(step+rng.IntN(20)) + step), Order: int64(step), Group: pick(rng, "", "", "g", "h"), Kind: Kind{
 		Actor: pick(rng, "a", "b"), Endpoint: pick(rng, "x", "y"), By: pick(rng, "alice", "alice/bob", "carol"),
-		Priority: rng.IntN(3) - 1, Held: rng.IntN(30) == 0,
+		Priority: rng.IntN(3) - 1, IsOnHold: rng.IntN(30) == 0,
 	}}
 	r.Replace = r.Group != "" && rng.IntN(4) == 0
 	if rng.IntN(2) == 0 {
@@ -174,7 +174,7 @@ func TestMachine_O1_O2_O3_O4_agreesWithAModel(t *testing.T) {
 			}
 		}
 		machine.ExtractOlder(id(1 << 30))
-		if got := machine.Counts()["a"]; got.Waiting != got.Held {
+		if got := machine.Counts()["a"]; got.Waiting != got.OnHold {
 			t.Fatalf("seed %d: after all runs have expired, the count is %+v", seed, got)
 		}
 		machine.Extract(func(*Kind) bool { return true })

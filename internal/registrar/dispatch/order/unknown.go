@@ -23,14 +23,13 @@ func (m *Machine) Exempt(id identity.UUID, isExempt bool) {
 // Behind returns, by actor name, how many waiting runs are blocked by the running runs in working. A run blocks the
 // rest of its group, whose runs go one at a time, and counts against its batch's limit of concurrent runs.
 //
-// Runs that could not start anyway are left out: those that are paused, not due (Later), or restored from a backup and
-// waiting for an operator's approval (Held).
+// Runs that could not start anyway are left out: those that are paused, not due, or on hold.
 func (m *Machine) Behind(working []identity.UUID) map[string]int {
 	behind := make(map[string]int)
 	// A lane holds waiting runs that agree in actor, batch and these flags.
 	count := func(l *lane, runs int) {
 		isPaused := l.batch != nil && l.batch.setting.Paused
-		if !l.Held && !l.Later && !isPaused {
+		if !l.IsOnHold && !l.IsNotDue && !isPaused {
 			behind[l.Actor] += runs
 		}
 	}

@@ -287,7 +287,7 @@ func (s *Store) Status() store.Status {
 	sum := h.summary
 	// A database always outlasts the process. Before the first check, the history claims to reach back only to now.
 	status := store.Status{
-		Lasts: true, Oldest: cmp.Or(sum.oldest, time.Now()).UTC(), IsTrimmed: sum.isTrimmed, Short: sum.isShort,
+		IsDurable: true, Oldest: cmp.Or(sum.oldest, time.Now()).UTC(), IsTrimmed: sum.isTrimmed, Short: sum.isShort,
 		Bytes: sum.bytes, Evicted: sum.evictions, Dropped: dropped, Failure: cmp.Or(h.failure, h.writeErr),
 		EvictedCalls: s.evictedCalls.Load(),
 	}

@@ -72,7 +72,7 @@ func use(t *testing.T, s *Store) {
 	pass(2 * expireEvery)
 	next := ended("bob", 10)
 	mustWrite(t, s, next)
-	if !isOnDisk(s, next) || !s.Status().Lasts {
+	if !isOnDisk(s, next) || !s.Status().IsDurable {
 		t.Errorf("it does not go on; the status is %+v", s.Status())
 	}
 }

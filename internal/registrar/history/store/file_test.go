@@ -113,7 +113,7 @@ func TestOpen_leavesANewerFileAlone(t *testing.T) {
 
 	s, path, log := openWith(t, newer)
 	mustWrite(t, s, sample()[0])
-	if status := s.Status(); status.Lasts || !status.IsFailing || status.Problem == nil || !strings.Contains(status.Problem.Error(), "format 3 of a later release") {
+	if status := s.Status(); status.IsDurable || !status.IsFailing || status.Problem == nil || !strings.Contains(status.Problem.Error(), "format 3 of a later release") {
 		t.Errorf("its status is %+v, and the log has\n%s", status, log)
 	}
 	if now, _ := os.ReadFile(path); !bytes.Equal(now, newer) {

@@ -70,8 +70,8 @@ func dirHas(dir string, finds func(*Store) bool) bool {
 	}
 	s := Open(configWithoutEviction(dir))
 	status := s.Status()
-	// Lasts is false if the store could not use the file. IsSalvaging means that the file was damaged.
-	has := !status.Lasts || status.IsSalvaging || finds(s)
+	// IsDurable is false if the store could not use the file. IsSalvaging means that the file was damaged.
+	has := !status.IsDurable || status.IsSalvaging || finds(s)
 	return s.Close() != nil || has
 }
 
@@ -164,7 +164,7 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 	case err != nil:
 		return b, cmp.Or(status.Failure, err)
 	// The store fell back on a temporary file.
-	case !status.Lasts:
+	case !status.IsDurable:
 		return b, badBackup("it is of a later release")
 	}
 	return b, nil

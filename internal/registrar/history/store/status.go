@@ -13,15 +13,15 @@ import (
 
 // A Status describes a store.
 type Status struct {
-	ID      identity.UUID // Of the file. It changes when the store begins anew.
-	Lasts   bool          // The file outlives the process.
-	Oldest  time.Time     // How far back the entries of all owners reach.
-	Reach   time.Duration // How long ago that was at least, even if the wall clock is wrong.
-	Bytes   int64         // How much of the file is in use.
-	Dropped uint64        // How many entries were never written.
-	Lost    uint64        // How many were dropped, damaged or set aside, and have not been copied back.
-	Short   bool          // The limit on the size has removed records that are younger than Config.Age.
-	Evicted uint64        // How many records it has removed.
+	ID        identity.UUID // Of the file. It changes when the store begins anew.
+	IsDurable bool          // The file outlives the process.
+	Oldest    time.Time     // How far back the entries of all owners reach.
+	Reach     time.Duration // How long ago that was at least, even if the wall clock is wrong.
+	Bytes     int64         // How much of the file is in use.
+	Dropped   uint64        // How many entries were never written.
+	Lost      uint64        // How many were dropped, damaged or set aside, and have not been copied back.
+	Short     bool          // The limit on the size has removed records that are younger than Config.Age.
+	Evicted   uint64        // How many records it has removed.
 	// DroppedCalls is how many failed calls have not got to the store. Package history sets it.
 	DroppedCalls uint64
 	// EvictedCalls is how many this store has removed since it was opened, because they exceeded their share.
@@ -77,7 +77,7 @@ func (s *Store) Status() Status {
 	_ = f.read(func(t *txn) {
 		st := &t.state
 		status.ID = f.id
-		status.Lasts = !f.temporary
+		status.IsDurable = !f.temporary
 		status.Bytes = f.used(t)
 		// Salvaging means that entries are still being read from a damaged file.
 		status.IsSalvaging = st.IsSalvaging

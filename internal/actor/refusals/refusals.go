@@ -1,8 +1,8 @@
-// Package attempts keeps the refusals that work meets on its way from counting as errors in spans and metrics.
+// Package refusals keeps the refusals that work meets on its way from counting as errors in spans and metrics.
 //
 // Work may ask several actors, or one actor in several ways, until one takes it. Only its end shows whether a refusal
 // was a failure. So a [Series] holds back the report of the latest refusal until then.
-package attempts
+package refusals
 
 import (
 	"context"
