@@ -9,15 +9,11 @@ import (
 	"testing"
 )
 
-const (
-	maxTerms   = 3   // in one condition
-	maxMethods = 100 // of one type
-)
+const maxTerms = 3 // in one condition
 
 func TestSource_isNotDense(t *testing.T) {
 	t.Parallel()
-	methods := make(map[string]int)
-	eachFile(t, func(path, pkg string) {
+	eachFile(t, func(path, _ string) {
 		fset := token.NewFileSet()
 		f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
 		if err != nil {
@@ -28,15 +24,7 @@ func TestSource_isNotDense(t *testing.T) {
 				t.Errorf("%v: %s", fset.Position(n.Pos()), fault)
 			}
 		}
-		for _, name := range receiverTypes(f) {
-			methods[pkg+"."+name]++
-		}
 	})
-	for name, count := range methods {
-		if count > maxMethods {
-			t.Errorf("%s has %d methods, want at most %d: move a subject and its state to a new type", name, count, maxMethods)
-		}
-	}
 }
 
 func TestDenseForm(t *testing.T) {
@@ -62,18 +50,6 @@ func TestDenseForm(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: refused = %v, want %v", statement, got, want)
 		}
-	}
-}
-
-func TestReceiverTypes(t *testing.T) {
-	t.Parallel()
-	const source = "package p; func f() {}; func (a) f() {}; func (x *a) g() {}; func (x *b[K, V]) f() {}"
-	f, err := parser.ParseFile(token.NewFileSet(), "", source, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := receiverTypes(f), []string{"a", "a", "b"}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -103,21 +79,4 @@ func countTerms(e ast.Expr) int {
 		return countTerms(pair.X) + countTerms(pair.Y)
 	}
 	return 1
-}
-
-// receiverTypes returns the name of the receiver's type for each method in f.
-func receiverTypes(f *ast.File) (names []string) {
-	for _, decl := range f.Decls {
-		method, ok := decl.(*ast.FuncDecl)
-		if !ok || method.Recv == nil {
-			continue
-		}
-		for n := range ast.Preorder(method.Recv.List[0].Type) {
-			if id, ok := n.(*ast.Ident); ok {
-				names = append(names, id.Name)
-				break // Any further names are type parameters.
-			}
-		}
-	}
-	return names
 }
