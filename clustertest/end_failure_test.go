@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	basework "github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -186,7 +187,7 @@ func TestClose_returnsWhatFailsWhileACommandStopsItsPools(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		n := hostEntities(t, c, saverOf(failToSave), 1)
-		basework.BeginStop(n)
+		n.Internal(door.Key{}).BeginStop()
 		n.Entity("saver", "0").Cancel(t.Context(), nil)
 		pass(time.Second)
 		if err := n.Close(); !errors.Is(err, errDiskFull) {
@@ -236,7 +237,7 @@ func TestDrain_announcesAndRecordsItsOutcomeForTheCommand(t *testing.T) {
 			}
 			drainWithin(t, n, time.Second)
 			wantOutcome(journal.OutcomeRunning)
-			basework.BeginStop(n)
+			n.Internal(door.Key{}).BeginStop()
 			n.Close()
 			wantOutcome(want)
 		})

@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
-	hooks "github.com/tandem-actors/tandem/internal/protocol/work"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 const (
@@ -234,14 +234,14 @@ func TestEntity_staysOnACordonedNodeButDoesNotStartThere(t *testing.T) {
 		r.kind.Idle = time.Hour
 		host, caller := r.host("a"), r.Node("caller")
 		r.visit(caller.Entity("room", "old"))
-		hooks.SetCordoned(host, true)
+		host.Internal(door.Key{}).SetCordoned(true)
 		if got := r.visit(caller.Entity("room", "old")).Visits; got != 2 {
 			r.Errorf("the entity counts %d visits", got)
 		}
 		hasWaited := false
 		ctx := cluster.OnWaiting(context.Background(), func(cluster.Waiting) {
 			hasWaited = true
-			hooks.SetCordoned(host, false)
+			host.Internal(door.Key{}).SetCordoned(false)
 		})
 		if err := caller.Spread(ctx, "entity:room:new", func(*cluster.Portal) error { return nil }); err != nil || !hasWaited {
 			r.Errorf("a new entity starts with %v; it has waited: %t", err, hasWaited)

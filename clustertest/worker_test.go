@@ -12,8 +12,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	hooks "github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -216,11 +216,11 @@ func TestDrain_returnsTheRunsThatHaveNotBegun(t *testing.T) {
 func TestCordon_keepsRunsFromGoActors(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.spawn(s.front, grind.Serve(s.work))
-		hooks.SetCordoned(s.front, true)
+		s.front.Internal(door.Key{}).SetCordoned(true)
 		run := s.queue(grind, 1, cluster.RunOptions{})
 		time.Sleep(10 * time.Second)
 		s.wantWork(0, 0)
-		hooks.SetCordoned(s.front, false)
+		s.front.Internal(door.Key{}).SetCordoned(false)
 		s.wantResult(1, run)
 	})
 }

@@ -17,13 +17,13 @@ func TestNotes_haveADefaultForEachClusterAndName(t *testing.T) {
 		return cfg.Path
 	}
 	first := pathOf(Member{Name: "n", URL: "a,b"})
-	for m, want := range map[Member]bool{
+	for m, want := range map[*Member]bool{
 		{Name: "n", URL: "b,bob:secret@a"}:  true,
 		{Name: "m", URL: "a,b"}:             false,
 		{Name: "n", URL: "c"}:               false,
 		{Name: "n", URL: "a,b", Realm: "r"}: false,
 	} {
-		if got := pathOf(m) == first; got != want {
+		if got := pathOf(*m) == first; got != want {
 			t.Errorf("%+v has the same directory: %v, want %v", m, got, want)
 		}
 	}
