@@ -2333,16 +2333,28 @@ def _watch_signal_handlers() -> None:
     def install(number: int, handler: Any) -> Any:
         return unwrap(set_handler(number, _SignalHandler(handler) if needs_wrapper(number, handler) else handler))
 
-    def interrupt_main(*number: Any) -> None:
-        _simulated.update(number or [signal.SIGINT])
-        simulate(*number)
-
-    simulate, vars(_thread)["interrupt_main"] = _thread.interrupt_main, interrupt_main
+    _watch_interrupt_main()
     native.signal, native.getsignal = install, lambda number: unwrap(get_handler(number))
     for number in range(1, signal.NSIG):
         if needs_wrapper(number, handler := get_handler(number)):
             with _keeping_action(number):
                 install(number, handler)
+
+
+def _watch_interrupt_main() -> None:
+    """Wraps _thread.interrupt_main, also in the modules that have imported it by name."""
+    simulate = _thread.interrupt_main
+
+    def interrupt_main(*args: Any) -> None:
+        number = args[0] if args else signal.SIGINT
+        if callable(signal.getsignal(number)):  # Otherwise the call does nothing.
+            _simulated.add(number)
+        simulate(*args)
+
+    for module in list(sys.modules.values()):
+        names = vars(module) if type(module) is type(sys) else {}  # A look at a lazy module would load it.
+        if names.get("interrupt_main") is simulate:
+            names["interrupt_main"] = interrupt_main
 
 
 @contextlib.contextmanager

@@ -102,10 +102,12 @@ async def returns_by_event(job, _):
     signal.raise_signal(signal.SIGTERM)
     await stop.wait()
 
+from _thread import interrupt_main
+
 def limits_itself(job, _):
     signal.signal(signal.SIGINT, signal.default_int_handler)
     with contextlib.suppress(KeyboardInterrupt):
-        __import__("_thread").interrupt_main()
+        interrupt_main()
         while True:
             pass
 
