@@ -49,7 +49,7 @@ func (s *State) AccessOfMachines(owner string) owners.Access {
 	switch {
 	case keys.CheckOwner(owner) != nil:
 		return owners.Closed
-	case slices.Contains(lines, owner) && owner != exceptLogins:
+	case slices.Contains(lines, owner) && owner != exceptLogins && owner != withLogins:
 		return owners.Open
 	case slices.Contains(lines, exceptLogins) && s.isLogin(owner):
 		return owners.ClosedLogin

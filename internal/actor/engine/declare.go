@@ -55,7 +55,7 @@ func (d *declarer) add(ctx context.Context, a *Actor) error {
 		return nil
 	}
 	log := d.node.Cfg.Logger
-	if !log.Enabled(ctx, slog.LevelWarn) { // The program gets no error for a typo, so this is its only sign of it.
+	if !log.Enabled(ctx, slog.LevelError) { // The node has no logger, and the program gets no error for a typo.
 		log = slog.Default()
 	}
 	for _, s := range a.schedules() {

@@ -95,7 +95,8 @@ func (f *facts) cause() error {
 	case f.HasFailed && f.ownError() != nil:
 		return f.sent
 	case f.HasFailed && f.isOwnCancel():
-		return &cluster.RemoteError{Source: f.run.Actor, Type: "context.Canceled", Message: "the handler has returned a cancel, but nobody has canceled its run"}
+		text := "nobody has canceled the run, but its handler has returned: " + f.sent.Error()
+		return &cluster.RemoteError{Source: f.run.Actor, Type: "context.Canceled", Message: text}
 	// Nobody has seen the work end.
 	case f.isLost(), errors.Is(f.err, errAbandoned):
 		return f.err
