@@ -62,7 +62,8 @@ func columnsOfManual(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/postgresql.md")
 	succeed(t, err)
-	cells := regexp.MustCompile("(?m)^\\| `[^|]+").FindAllString(string(page), -1)
+	_, table, _ := strings.Cut(string(page), "| columns | contain |")
+	cells := regexp.MustCompile("(?m)^\\| `[^|]+").FindAllString(table, -1)
 	return fillIn(t, strings.Join(cells, ","), "|", "", "`", "")
 }
 

@@ -96,7 +96,7 @@ async def starts_a_thread_for_all_visitors(kind: str, file: Path, request: Reque
         except tandem.Canceled as error:
             file.write_text(error.reason + "\n")
 
-    tasks.append(asyncio.get_running_loop().run_in_executor(pool if kind == "own" else None, serve_all))
+    asyncio.get_running_loop().run_in_executor(pool if kind == "own" else None, serve_all)
     while (await request.receive())["type"] != "http.disconnect":
         pass
     file.with_suffix(".left").write_text("left\n")
