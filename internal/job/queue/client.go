@@ -110,7 +110,6 @@ type Client struct {
 	Realm string
 
 	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
-	level    atomic.Int64              // The Level in that answer.
 }
 
 // Ask sends r to the dispatcher, and retries until it gets an answer or askTimeout passes. A refusal is returned as a
@@ -126,9 +125,6 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	_, isStart := r.(*Add)
 	for isSent := false; ; isSent = true {
 		err := c.Find(limited)
-		if err == nil && int(c.level.Load()) < levelOf(r) {
-			err = errOldDispatcher
-		}
 		switch {
 		case err != nil && isSent:
 			return Answer{}, errors.Join(ErrUnanswered, context.Cause(ctx))
@@ -168,7 +164,7 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 }
 
 // send does one round trip, and records when the dispatcher last answered. It rejects an answer from a dispatcher that
-// is too old to understand all of r. It also rejects an answer to an exchange that is read after the
+// is too old for this release. It also rejects an answer to an exchange that is read after the
 // deadline, because its assignments may be stale.
 func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a Answer, err error) {
 	ctx, stop := lag.WithTimeout(ctx, timeout)
@@ -186,10 +182,9 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	}
 	// Level is the protocol version. The outcome is uncertain, because a newer dispatcher may have replaced the old one
 	// meanwhile, and may also have received r and carried it out.
-	if a.Level < levelOf(r) {
+	if a.Level < minLevel {
 		return a, ErrUnanswered
 	}
-	c.level.Store(int64(a.Level))
 	c.answered.Store(new(time.Now()))
 	return a, nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -34,7 +33,7 @@ func (s *script) Request(_ context.Context, _ string, data []byte) ([]byte, erro
 
 func TestClient_neverTakesAnOldDispatcherForSuccess(t *testing.T) {
 	t.Parallel()
-	old, now := &queue.Answer{}, &queue.Answer{Level: queue.Level}
+	old, now := &queue.Answer{Level: 3}, &queue.Answer{Level: queue.Level} // Release 0.5.0 has level 3.
 	synctest.Test(t, func(t *testing.T) {
 		for _, r := range []queue.Request{new(queue.Add), queue.ClaimKey{Claim: new(journal.Claim)}} {
 			for name, c := range map[string]struct {
@@ -69,17 +68,4 @@ func TestStart_afterALostTryTrustsOnlyAFinalRefusal(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestAsk_sendsNoExtrasToAnOlderDispatcher(t *testing.T) {
-	t.Parallel()
-	add := &queue.Add{Waiting: queue.Waiting{Plan: &queue.Plan{Extras: queue.Extras{IsAfterList: true}}}}
-	c := &queue.Client{Bus: &script{answers: []*queue.Answer{{Level: 3}}}}
-	if _, err := c.Ask(t.Context(), add); !queue.IsRefused(err, queue.Invalid) {
-		t.Errorf("got %v, want a refusal", err)
-	}
-	var fields map[int]any
-	if err := queue.Unmarshal(queue.EncodeRequest(add, time.Now()), &fields); err != nil || fields[2] != nil {
-		t.Errorf("the message is %v, %v; want one in which release 0.5.0 finds no start", fields, err)
-	}
 }

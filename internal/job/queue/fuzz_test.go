@@ -99,7 +99,7 @@ func FuzzAnswer_isNoSuccessIfRefusedOrUnreadable(f *testing.F) {
 		c := queue.Client{Bus: cannedBus{answer: data}}
 		got, err := c.Try(t.Context(), queue.StatusQuery{})
 		switch {
-		case !isRead || sent.Level < 3: // That of release 0.5.0.
+		case !isRead || sent.Level < 4: // That of release 0.6.0.
 			if !errors.Is(err, queue.ErrUnanswered) {
 				t.Errorf("got %v, want ErrUnanswered", err)
 			}

@@ -47,9 +47,6 @@ func isFarAhead(id, of identity.UUID) bool {
 	return identity.Born(id).Sub(identity.Born(of)) > MaxIDSkew
 }
 
-// isNewKindOfID reports whether a dispatcher of release 0.5.0 would put a run with this id in the wrong position.
-func isNewKindOfID(id identity.UUID) bool { return [6]byte(id[:]) != [6]byte{} && !HasPastTime(id) }
-
 // NewSortID returns the sort id of a run that arrives now, or zero if it needs none.
 func NewSortID(run identity.UUID, now time.Time) identity.UUID {
 	if HasPastTime(run) && now.Sub(identity.Born(run)) <= MaxIDSkew {

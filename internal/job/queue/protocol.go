@@ -38,12 +38,12 @@ const (
 	ReturnVersionStep = 3 // The node has returned it.
 )
 
-// Level is the version of the protocol that each answer states. It is 3 in release 0.5.0, and zero before.
+// Level is the version of the protocol that each answer states. It is 4 in release 0.6.0, 3 in 0.5.0, and zero before.
 const Level = 4
 
 // minLevel is the lowest level whose answers a client accepts. An older dispatcher ignores requests and options that it
 // does not know, and its answer would look like a success.
-const minLevel = 3
+const minLevel = 4
 
 // An Answer answers a [Request]. Key 13 is retired.
 type Answer struct {

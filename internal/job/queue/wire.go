@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A wireRequest is a [Request] as it is sent: each kind has an optional field. Release 0.5.0 reads and writes these
+// A wireRequest is a [Request] as it is sent: each kind has an optional field. Release 0.6.0 reads and writes these
 // keys, so they must not change. Key 12 is retired.
 type wireRequest struct {
 	Sent     time.Time        `cbor:"1,keyasint"`
@@ -38,7 +38,7 @@ type wireRequest struct {
 
 	Actors *goworker.Declaration `cbor:"42,keyasint,omitempty"`
 
-	// Newer wraps a request that release 0.5.0 would carry out only in part. That release sees a ping.
+	// Newer wraps a request. Only release 0.6.0 sends it, but the services of users may stay at that release.
 	Newer *wireRequest `cbor:"50,keyasint,omitempty"`
 }
 
@@ -142,9 +142,6 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 func EncodeRequest(r Request, sent time.Time) []byte {
 	w := &wireRequest{Sent: sent, IsSample: IsSample(r)}
 	r.putInto(w)
-	if levelOf(r) > minLevel {
-		w = &wireRequest{Sent: sent, Newer: w}
-	}
 	return Marshal(w)
 }
 

@@ -87,6 +87,13 @@ func TestDecodeRequest_takesAStartForAnAdd(t *testing.T) {
 	wantSame(t, []any{got, err}, []any{add, nil})
 }
 
+func TestDecodeRequest_unwrapsWhatRelease060HasWrapped(t *testing.T) {
+	t.Parallel()
+	add := &queue.Add{Waiting: queue.Waiting{Plan: &queue.Plan{Extras: queue.Extras{IsAfterList: true}}}}
+	got, _, err := queue.DecodeRequest(queue.Marshal(map[int]any{50: request050{Add: add}}))
+	wantSame(t, []any{got, err}, []any{add, nil})
+}
+
 func TestMessage_withSeveralRequestsIsRefusedAndHidesNone(t *testing.T) {
 	t.Parallel()
 	old := request050{Exchange: new(queue.Exchange), Cancel: &queue.Cancel{Owner: "alice"}, Schedule: new(queue.ScheduleRequest)}
