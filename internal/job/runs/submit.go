@@ -160,9 +160,6 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.
 			return false
-		// A manager of release 0.5.0 cannot read the newer options. Another one can check the run.
-		case hasNewerOptions(&spec) && errors.As(err, new(*cluster.BadMessage)):
-			return false
 		// The manager is busy or draining. That may pass, so it overrides earlier refusals.
 		case errors.As(own, new(*refusalError)):
 			refusal = own
@@ -196,9 +193,4 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 		return run, err
 	}
 	return run, cmp.Or(refusal, failure, ErrNoManager)
-}
-
-// hasNewerOptions reports whether s has fields that release 0.5.0 does not know.
-func hasNewerOptions(s *job.Spec) bool {
-	return s.Plan().HasExtras() || s.HideResults || s.Inputs != job.Inputs{}
 }
