@@ -428,11 +428,6 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 		spec.Parent, spec.Ancestors = identity.UUID{}, ""
 		run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
 	}
-	// Only nodes of release 0.5.0 could check the run. They refuse inputs, which their jobs cannot read anyway.
-	if errors.Is(err, runs.ErrNoManager) && spec.Inputs != (job.Inputs{}) {
-		spec.Inputs, spec.HideResults = job.Inputs{}, false
-		run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
-	}
 	// A retry keeps its dependency only with AfterAny, which starts a job however the awaited work ended. Such a job
 	// expects to be told of that end. The queue refuses an unknown dependency as invalid.
 	if spec.AfterAny && queue.IsRefused(err, queue.Invalid) {
