@@ -26,9 +26,6 @@ func AddForEntity(ctx context.Context, n *cluster.Node, address string, spec *jo
 		return &refusalError{fmt.Sprintf("%s is no pool of programs", name), cluster.ErrNoEndpoint}
 	}
 	err := add(false)
-	if queue.IsRefused(err, queue.Unknown) { // Only a dispatcher of release 0.5.0 says that of an entity.
-		return job.Refuse(job.CodeArgument, errors.New("the servers are of a release that queues no runs for entities: update them"))
-	}
 	if !queue.IsRefused(err, queue.AskNode) {
 		return err
 	}
