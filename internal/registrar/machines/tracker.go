@@ -285,9 +285,7 @@ func (t *Tracker) store(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, storeTimeout)
 	defer stop()
 	changed, removed := t.pending()
-	// The second save confirms the first at once. A server of release 0.5.0 drops the stages from a record, so the two
-	// would otherwise rewrite it in turns.
-	if err := errors.Join(t.settle(ctx, removed), t.save(ctx, changed), t.save(ctx, changed)); err != nil {
+	if err := errors.Join(t.settle(ctx, removed), t.save(ctx, changed)); err != nil {
 		t.cfg.Logger.Debug("records of machines not stored", slog.String("error", err.Error()))
 	}
 }
