@@ -14,7 +14,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
@@ -201,9 +200,6 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	}
 	in.Tree, in.Chain = in.WithTree, in.WithChain
 	stopped, err := g.stopRun(ctx, n, in.ID, in.Why)
-	if p, ok := errors.AsType[*web.Problem](err); ok && isInconclusive(p) {
-		p.Errors = append(p.Errors, &webcore.ErrorDetail{Location: "path.id", Message: anyKind})
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -212,14 +208,6 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	state.TreeCounts = api.CountsOf(&stopped)
 	return &output[RunState]{state.Linked(ctx)}, nil
 }
-
-// isInconclusive reports whether p could lead a client to try its cancel again at the route for contexts.
-func isInconclusive(p *web.Problem) bool {
-	return p.Status == http.StatusNotFound || p.Status == http.StatusBadGateway || p.Code == lookup.CodeInDoubt
-}
-
-// anyKind is a detail in the problems of cancelRun. Without it, commands of release 0.5.0 report that the gateway is too old.
-const anyKind = "every kind of id was looked for"
 
 // IsEnding reports whether err, the failure of a cancel at the route for runs, says that the work is canceled and has
 // not ended yet. Other timeouts name no canceller.

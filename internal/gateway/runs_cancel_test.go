@@ -34,14 +34,6 @@ func TestProblemOfStop_tellsTheFailuresApart(t *testing.T) {
 	}
 }
 
-func TestCancelRun_saysThatItHasLookedForAllIDs(t *testing.T) {
-	t.Parallel()
-	w := newRegistered(t, Config{})
-	if p := w.problem(w.do(http.MethodDelete, pathRuns+"/abcdef12", "")); len(p.Errors) == 0 || p.Errors[0].Message != anyKind {
-		t.Errorf("got %+v", p)
-	}
-}
-
 func TestCancel_namesTheScopeForTheWorkOfOthers(t *testing.T) {
 	t.Parallel()
 	_, set := visitors(t)

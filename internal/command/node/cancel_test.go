@@ -62,15 +62,14 @@ func TestCancel_endsOneJobByItsID(t *testing.T) {
 
 func TestCancel_readsTheAnswerOfTheRouteForRuns(t *testing.T) {
 	t.Parallel()
-	const covers = `,"errors":[{"message":"every kind of id was looked for"}]`
 	for _, tt := range []struct {
 		status     int
 		code, more string
 		exit       cli.Code
 		isEnding   bool
 	}{
-		{404, "run-not-found", covers, cli.NotFound, false},
-		{503, "in-doubt", covers, cli.Unreachable, false},
+		{404, "run-not-found", "", cli.NotFound, false},
+		{503, "in-doubt", "", cli.Unreachable, false},
 		{504, "deadline", `,"canceller":"bob"`, cli.Timeout, true},
 		{504, "deadline", "", cli.Timeout, false},
 	} {
