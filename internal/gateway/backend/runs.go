@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
@@ -37,8 +38,10 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"
 		return runapi.Fail(runapi.Misuse, text, run.ID, run.Actor.Name, run.Endpoint), nil
 	}
-	if text, isAboutID := strings.CutPrefix(fmt.Sprint(err), "X-Tandem-Run:"); isAboutID && hasCode(err, "invalid") {
-		return runapi.Fail(runapi.Misuse, "the server refuses the id of the run:%s", text), nil
+	if hasCode(err, "invalid") {
+		if _, badID := queue.ParseID(t.Run.String()); badID != nil { // The server makes the same check.
+			return runapi.Fail(runapi.Misuse, "the server refuses the id of the run: %q: %v", t.Run, badID), nil
+		}
 	}
 	a.Run = run.ID
 	return a, err
