@@ -154,7 +154,7 @@ type RunList struct {
 	// Trimmed is false in the answer of a [RunIndex].
 	Trimmed bool `json:"trimmed,omitempty" cbor:"6,keyasint,omitempty" doc:"Whether a limit on the history's age or size has set oldest. Otherwise the history began then."`
 	// Silent is the node that does not answer, if Doubt is about that. Registrars of release 0.4 do not set it.
-	Silent identity.NodeID `json:"-" cbor:"7,keyasint,omitzero"`
+	Silent identity.NodeID `json:"silent,omitzero" cbor:"7,keyasint,omitzero" doc:"The node that does not answer, if doubt is about that."`
 	// HasCalls answers [RunQuery].Calls. Registrars of earlier releases ignore that.
 	HasCalls bool `json:"has_calls,omitempty" cbor:"8,keyasint,omitempty" doc:"Whether failed calls were looked for, too."`
 }

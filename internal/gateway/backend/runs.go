@@ -185,10 +185,9 @@ func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
 	return a, nil
 }
 
-// mayLackRuns reports whether queued runs may be missing from list. A silent node hides none, and HTTP has only the
-// text of that doubt.
+// mayLackRuns reports whether queued runs may be missing from list. A silent node hides none.
 func mayLackRuns(list *journal.RunList) bool {
-	isAboutNode := strings.HasPrefix(list.Doubt, "node ") && strings.HasSuffix(list.Doubt, " does not answer")
+	isAboutNode := list.Silent != identity.NodeID{} || namesSilentNode(list.Doubt)
 	return list.Doubt != "" && !isAboutNode
 }
 

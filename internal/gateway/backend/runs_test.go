@@ -2,16 +2,19 @@ package backend
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // tryAt carries out r at a gateway that gives each request the same answer.
@@ -37,6 +40,27 @@ func TestQueue_blamesTheIDOnlyIfItIsReserved(t *testing.T) {
 		a := tryAt(t, runapi.Request{Op: runapi.Queue, Actor: "math", Run: id}, web.Problemf(http.StatusBadRequest, "invalid", "other words").Write)
 		if f := a.Failure; f == nil || f.Kind != runapi.Misuse || f.Text != want {
 			t.Errorf("%v: got %+v, want %s", id, f, want)
+		}
+	}
+}
+
+func TestList_isCompleteIfOnlyANodeIsSilent(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		list       journal.RunList
+		isComplete bool
+	}{
+		"the field":          {journal.RunList{Doubt: "other words", Silent: identity.NodeID{Name: "a", UUID: identity.New()}}, true},
+		"a gateway of 0.6.0": {journal.RunList{Doubt: "node a does not answer"}, true},
+		"another doubt":      {journal.RunList{Doubt: "other words"}, false},
+	} {
+		a := tryAt(t, runapi.Request{Op: runapi.List}, func(w http.ResponseWriter) {
+			if err := json.NewEncoder(w).Encode(api.RunsOf(c.list, nil)); err != nil {
+				t.Error(err)
+			}
+		})
+		if (a.Failure == nil) != c.isComplete {
+			t.Errorf("%s: got the failure %+v", name, a.Failure)
 		}
 	}
 }
