@@ -292,7 +292,7 @@ func readRetry(w http.ResponseWriter, r *http.Request) (retry batches.Retry, err
 	case err != nil:
 		return retry, err
 	case len(data) > maxRetryBody:
-		return retry, web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", maxRetryBody)
+		return retry, web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", maxRetryBody).WithLimit(maxRetryBody)
 	case len(bytes.TrimSpace(data)) == 0:
 		return retry, nil
 	}

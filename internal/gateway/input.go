@@ -31,7 +31,8 @@ func (b *body) messages(from io.Reader, isLines bool) upload.Messages {
 	}
 	return upload.Lines(from, func(length int) error {
 		if int64(length) > b.g.cfg.MaxBody {
-			return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "a line has more than %d bytes", b.g.cfg.MaxBody).WithHint("send less at once")
+			return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "a line has more than %d bytes", b.g.cfg.MaxBody).
+				WithLimit(b.g.cfg.MaxBody).WithHint("send less at once")
 		}
 		return b.Reserve(costJSON * int64(length))
 	})

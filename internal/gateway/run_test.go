@@ -136,6 +136,12 @@ func TestRun_saysWhatIsWrong(t *testing.T) {
 	testkit.Eventually(w, "idle", w.isIdle)
 }
 
+func TestRun_givesTheLimitOfABodyInAField(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{MaxBody: 1000})
+	w.expect(413, `"limit":1000`, "POST /v1/actors/math/double", `"`+strings.Repeat("x", 1000)+`"`)
+}
+
 func TestRun_namesTheDefaultLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Config{MaxWait: 20 * time.Millisecond})

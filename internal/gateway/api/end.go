@@ -88,6 +88,10 @@ func problemFor(code job.Code, err error) *web.Problem {
 	case job.CodeNoStorage:
 		full, _ := errors.AsType[*job.NotStoredError](err)
 		p.Source, p.ErrorType = full.Source, full.Label
+	case job.CodeTooLarge:
+		if large, ok := errors.AsType[*cluster.TooLarge](err); ok {
+			p.Limit = int64(large.Limit)
+		}
 	case job.CodeDeadline:
 		p.Detail = "not done in time: " + p.Detail
 	case job.CodeLinkLost:

@@ -93,7 +93,7 @@ func (t *try) failureOfRequest(p *web.Problem) *runapi.Failure {
 		f.Canceller = parseActor(cmp.Or(p.Canceller, t.Owner))
 	case kind == runapi.TooLarge:
 		spec := t.spec()
-		f.Size, f.Limit = spec.Size(), limitIn(p.Detail)
+		f.Size, f.Limit = spec.Size(), cmp.Or(int(p.Limit), limitIn(p.Detail))
 	case kind == runapi.Denied && strings.Contains(p.Detail, runapi.RefusedToMachine) && isAboutOwner(t.Op):
 		return runapi.DenyOwner(t.Owner).Failure
 	}
@@ -138,14 +138,4 @@ func kindOfStatus(status int) (_ runapi.Kind, hint string) {
 		return runapi.Unreachable, ""
 	}
 	return runapi.Misuse, ""
-}
-
-// limitIn returns the limit in the text of a problem about a size, or zero if that names no number of bytes.
-func limitIn(detail string) (limit int) {
-	for _, before := range []string{"more than ", "limit of "} {
-		if _, rest, ok := strings.Cut(detail, before); ok {
-			_, _ = fmt.Sscanf(rest, "%d", &limit) // It then stays zero.
-		}
-	}
-	return limit
 }

@@ -114,7 +114,7 @@ func (b *Body) Load(w http.ResponseWriter, r *http.Request, limit, cost int64) (
 
 // tooLargeError returns the problem for a body of more than limit bytes.
 func tooLargeError(limit int64) error {
-	return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", limit).
+	return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", limit).WithLimit(limit).
 		WithHint("send less at once, or send it as the input of a program or a stream, which may have any size")
 }
 

@@ -36,6 +36,7 @@ type Problem struct { //nolint:errname // The word of the RFC.
 	Stack     string `json:"stack,omitempty" doc:"The stack trace of a failure. For canceled work, where it was: its stack trace, or the end of its standard error."`
 	Link      string `json:"link,omitempty" doc:"The page of the failed or canceled work in the dashboard, if its address is known."`
 	Begun     *bool  `json:"begun,omitempty" doc:"false if it is certain that the work of this request has not begun. Absent or true if it may have."`
+	Limit     int64  `json:"limit,omitempty" doc:"With the code too-large, how many bytes are allowed, if that is known."`
 	// RetryAfter is also sent as the Retry-After header.
 	RetryAfter int `json:"retry_after,omitempty" doc:"After how many seconds to try again."`
 
@@ -53,6 +54,12 @@ func Problemf(status int, code, format string, args ...any) *Problem {
 // WithHint returns p with a hint at what to do.
 func (p *Problem) WithHint(hint string) *Problem {
 	p.Hint = hint
+	return p
+}
+
+// WithLimit returns p with the number of bytes that are allowed.
+func (p *Problem) WithLimit(limit int64) *Problem {
+	p.Limit = limit
 	return p
 }
 
