@@ -148,12 +148,15 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 	return nil, err
 }
 
+// typeUnknown is the label with which an [UnknownError] arrives from a node of any release.
+const typeUnknown = "*runs.UnknownError"
+
 // isUndelivered reports whether err says that a node lacks a run which the queue has assigned to it. The answer with
 // that run was then lost. The node returns it, but may first have to wait for a new dispatcher.
 func (f *follower) isUndelivered(err error) bool {
 	isAssigned := f.mayReattach && f.run.Stored && f.run.Begun.IsZero()
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
-	return isAssigned && isRemote && remote.Message == (&UnknownError{ID: f.run.ID.String()}).Error()
+	return isAssigned && isRemote && remote.Type == typeUnknown
 }
 
 // moveTo records the state that a node reported when it told the reader to attach again. If a new attempt follows,
