@@ -494,8 +494,13 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 		if end, err := f.Cancel(f.as("carol"), old, "old"); err != nil || end.Verdict() != "canceled by carol@client: old" {
 			f.Errorf("after a cancel at the node, the run is %q, %v", end.Verdict(), err)
 		}
-		if _, err := f.Node.StopOwner(f.as("carol"), "alice", nil); err != nil || f.status().Waiting > 0 || len(f.started()) != 1 {
-			f.Errorf("after the library's cancel by owner, the queue is %+v, and these have begun: %v; %v", f.status(), f.started(), err)
+		// The library cancels queued and running work at once, so a run may take the freed worker before its cancel arrives.
+		_, err := f.Node.StopOwner(f.as("carol"), "alice", errors.New("by owner"))
+		f.cluster.check(err)
+		for _, run := range all[2:] {
+			if got := f.verdict(run); got != "canceled by carol@client: by owner" {
+				f.Errorf("after the library's cancel by owner, a run is %q", got)
+			}
 		}
 	})
 }
