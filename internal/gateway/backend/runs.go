@@ -171,6 +171,8 @@ func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
 	switch {
 	case err != nil:
 		return a, err
+	case isRefusedList(list.Doubt):
+		return runapi.DenyOwner(t.Owner), nil
 	case mayLackRuns(&list):
 		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil
 	}

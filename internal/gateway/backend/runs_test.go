@@ -52,6 +52,7 @@ func TestList_isCompleteIfOnlyANodeIsSilent(t *testing.T) {
 	}{
 		"the field":          {journal.RunList{Doubt: "other words", Silent: identity.NodeID{Name: "a", UUID: identity.New()}}, true},
 		"a gateway of 0.6.0": {journal.RunList{Doubt: "node a does not answer"}, true},
+		"a refusal at 0.6.0": {journal.RunList{Doubt: runapi.RefusedToMachine}, false},
 		"another doubt":      {journal.RunList{Doubt: "other words"}, false},
 	} {
 		a := tryAt(t, runapi.Request{Op: runapi.List}, func(w http.ResponseWriter) {
@@ -59,7 +60,8 @@ func TestList_isCompleteIfOnlyANodeIsSilent(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		if (a.Failure == nil) != c.isComplete {
+		isDenied := a.Failure != nil && a.Failure.Kind == runapi.Denied
+		if (a.Failure == nil) != c.isComplete || isDenied != (c.list.Doubt == runapi.RefusedToMachine) {
 			t.Errorf("%s: got the failure %+v", name, a.Failure)
 		}
 	}
