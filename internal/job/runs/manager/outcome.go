@@ -236,8 +236,8 @@ func (o *outcome) addDetail(f *facts) {
 	switch slow := f.abandoned(f.run.Actor); {
 	case slow != nil:
 		o.end.Run.Reason += "; " + slow.Error()
-	case o.isDone:
-		o.end.Run.Reason += "; its work was done before the cancel reached it"
+	case o.isDone: // That is common, and programs compare the reason with the text of their cancel.
+		o.end.Stack = "its work was done before the cancel reached it"
 	case own != nil:
 		o.end.Stack = job.CutMiddle(strings.TrimSpace(own.Type+": "+own.Message+"\n"+own.Stack), maxStack)
 	}

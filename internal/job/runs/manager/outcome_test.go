@@ -137,6 +137,15 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 	}
 }
 
+func TestOutcome_R19_cancelOfFinishedWorkKeepsItsReason(t *testing.T) {
+	t.Parallel()
+	stop := &cluster.Canceled{Canceller: identity.ActorID{Name: "omar", UUID: identity.New()}, Cause: errors.New("pressed Stop")}
+	f := facts{answer: answer{Facts: attempt.Facts{IsDone: true}, err: stop, sent: stop}, stop: stop, isCanceled: true}
+	if end := decideOutcome(&f).end; end.Run.Reason != "pressed Stop" || !strings.Contains(end.Stack, "its work was done") {
+		t.Errorf("the reason is %q, and the detail %q", end.Run.Reason, end.Stack)
+	}
+}
+
 func TestRecordedEnd_hasBothEndsOfALongFailure(t *testing.T) {
 	t.Parallel()
 	for _, filler := range []string{"x", "é", "<"} { // JSON needs six bytes for the last.
