@@ -117,6 +117,7 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 
 		"refusal":              {facts{answer: refused(busy)}, "refused"},
 		"refusal and cancel":   {facts{answer: refused(busy), stop: byOmar, isCanceled: true}, "canceled omar, final"},
+		"refusal and timeout":  {facts{answer: refused(busy), stop: timeout}, "error"},
 		"refused argument":     {facts{answer: refused(argument)}, "error, final"},
 		"mismatch":             {facts{answer: mismatch, mayMove: true}, "mismatched"},
 		"mismatch that counts": {facts{answer: mismatch}, "error, final"},
@@ -128,6 +129,7 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		"snooze and drain":   {facts{answer: crossed(byNode, snooze, later), isQueued: true, stop: byNode, isNodeStop: true}, "snoozed for 1m0s"},
 		"snooze and cancel":  {facts{answer: crossed(byOmar, snooze, later), isQueued: true, stop: byOmar, isCanceled: true}, "canceled omar, final"},
 		"snooze and timeout": {facts{answer: crossed(timeout, snooze, later), isQueued: true, stop: timeout}, "deadline"},
+		"snooze after input": {facts{answer: sent(snooze, later), isQueued: true, hadInput: true}, "error, final, again in 1m0s"},
 		"snooze of a start":  {facts{answer: sent(snooze, later)}, "error, final, again in 1m0s"},
 	} {
 		c.run, c.node = run, node
