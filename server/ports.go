@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -65,32 +66,52 @@ func loadPorts(dir, listen string) (p ports, err error) {
 	return p, nil
 }
 
-// choose gives each part that has no port a free one.
-func (p *ports) choose() (err error) {
-	for _, port := range []*uint16{&p.API, &p.Gateway, &p.NATS, &p.Route, &p.Gossip, &p.Ring, &p.Direct} {
-		if *port != 0 {
-			continue
-		}
-		if *port, err = p.findFree(); err != nil {
-			return fmt.Errorf("find a free port: %w; give Listen an address of this machine", err)
-		}
-	}
-	return nil
-}
+// blockSize is the number of ports that a server chooses at once: one for each part, and one that it holds until the
+// parts listen. Other processes see by that port that the block is taken.
+const blockSize = 8
 
-// lastTried counts through the range from a random start, so that the servers of a process never choose the same port.
+// lastTried counts through the blocks from a random start, so that a process does not choose the ports of one of its
+// servers that restarts.
 var lastTried atomic.Uint32
 
-// findFree returns a port that is free for TCP and UDP.
-func (p *ports) findFree() (port uint16, err error) {
+// choose gives each part that has no port a free one. Call release when the parts listen.
+func (p *ports) choose() (release func(), err error) {
+	parts := []*uint16{&p.API, &p.Gateway, &p.NATS, &p.Route, &p.Gossip, &p.Ring, &p.Direct}
+	parts = slices.DeleteFunc(parts, func(port *uint16) bool { return *port != 0 })
+	if len(parts) == 0 {
+		return func() {}, nil
+	}
 	lastTried.CompareAndSwap(0, rand.Uint32())
 	for range 200 {
-		port = uint16(firstPort + lastTried.Add(1)%portCount)
-		if err = checkFree(p.at(port)); err == nil && port != p.API {
-			break
+		first := uint16(firstPort + lastTried.Add(1)%(portCount/blockSize)*blockSize)
+		if release, err = p.takeBlock(first); err != nil {
+			continue
+		}
+		for i, port := range parts {
+			*port = first + 1 + uint16(i)
+		}
+		return release, nil
+	}
+	return nil, fmt.Errorf("find a free port: %w; give Listen an address of this machine", err)
+}
+
+// takeBlock holds the port first until release, if it and the rest of its block are free for TCP and UDP.
+func (p *ports) takeBlock(first uint16) (release func(), err error) {
+	if first <= p.API && p.API < first+blockSize {
+		return nil, fmt.Errorf("port %d is that of Listen", p.API)
+	}
+	held, err := net.ListenPacket("udp", p.at(first))
+	if err != nil {
+		return nil, err
+	}
+	release = func() { _ = held.Close() } // It carries no data, and a second Close does no harm.
+	for port := first + 1; port < first+blockSize; port++ {
+		if err := checkFree(p.at(port)); err != nil {
+			release()
+			return nil, err
 		}
 	}
-	return port, err
+	return release, nil
 }
 
 func checkFree(addr string) error {

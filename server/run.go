@@ -42,9 +42,11 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	if err != nil {
 		return err
 	}
-	if err := p.choose(); err != nil {
+	releasePorts, err := p.choose()
+	if err != nil {
 		return err
 	}
+	defer releasePorts()
 	cfg, err := c.settings(&p)
 	if err != nil {
 		return err
@@ -58,6 +60,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 		return nil
 	}
 	cfg.Await = func(ctx context.Context, n runner.ReadyNode) error {
+		releasePorts()
 		s.node = n.Cluster()
 		if err := s.awaitQueue(ctx, node.JoinTimeout, log); err != nil {
 			return err

@@ -5,8 +5,10 @@ package server_test
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -19,7 +21,16 @@ import (
 	"github.com/tandem-actors/tandem/server"
 )
 
-const anyPort = "127.0.0.1:0"
+// anyPort lets a server choose its ports. On Linux, each process has a loopback address of its own. Otherwise a server
+// of another process could choose the ports of one that a test restarts.
+var anyPort = loopbackOf(os.Getpid()) + ":0"
+
+func loopbackOf(pid int) string {
+	if runtime.GOOS != "linux" {
+		return "127.0.0.1"
+	}
+	return netip.AddrFrom4([4]byte{127, 128 | byte(pid>>16), byte(pid >> 8), byte(pid)}).String()
+}
 
 // start starts a server with a greeter, until the test ends.
 func start(t *testing.T, cfg server.Config) *server.Server {
