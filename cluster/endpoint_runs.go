@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -61,15 +60,9 @@ func (e Endpoint) WithRetries(retries int) Endpoint {
 // cancel, and its process is not frozen.
 func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
-		d := p.Defaults
-		p.Defaults = goworker.Options{
-			Retries: cmp.Or(o.Retries, d.Retries), RetryOn: cmp.Or(o.RetryOn, d.RetryOn), RetryDelay: cmp.Or(o.RetryDelay, d.RetryDelay),
-			Timeout: cmp.Or(o.Timeout, d.Timeout), LostAfter: cmp.Or(o.LostAfter, d.LostAfter), RequeueOnDrain: o.RequeueOnDrain || d.RequeueOnDrain, DeployWait: cmp.Or(o.DeployWait, d.DeployWait),
-		}
-		if err := p.Defaults.Check(); err != nil {
-			return fmt.Errorf("%w: %w", ErrMisuse, err)
-		}
-		return o.checkOnly("WithDefaults", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter")
+		plain, err := o.plain()
+		p.Defaults = plain.Over(&p.Defaults)
+		return cmp.Or(o.checkOnly("WithDefaults", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter"), err)
 	})
 }
 
@@ -87,20 +80,18 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 		if p.Schedule != nil {
 			return fmt.Errorf("%w: it declares two schedules: add the second with Func.Schedule", ErrMisuse)
 		}
-		o := s.Options
-		p.Schedule = &goworker.Schedule{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Options: goworker.Options{
-			Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
-			Priority: o.Priority, Label: o.Label, RequeueOnDrain: o.RequeueOnDrain,
-		}}
-		p.Schedule.Unique, p.Schedule.ExpiresIn = o.Unique, o.ExpiresIn
+		o, wrong := s.Options.plain()
+		p.Schedule = &goworker.Schedule{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Unique: o.Unique, ExpiresIn: o.ExpiresIn}
+		o.Unique, o.ExpiresIn = "", 0
+		p.Schedule.Options = o
 		zone := s.Timezone
 		if _, err := time.LoadLocation("Europe/London"); err != nil { // This machine knows no zones, so only servers can tell.
 			zone = ""
 		}
-		if err := errors.Join(cron.CheckLenient(s.Cron, zone, s.Overlap), p.Schedule.Options.Check()); err != nil {
+		if err := cron.CheckLenient(s.Cron, zone, s.Overlap); err != nil {
 			return fmt.Errorf("%w: WithSchedule: %w", ErrMisuse, err)
 		}
-		return o.checkForSchedule()
+		return cmp.Or(s.Options.checkForSchedule(), wrong)
 	})
 }
 

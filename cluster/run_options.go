@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -10,8 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/runproto/goworker"
-	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // RunOptions say when and how a run works; see [Func.Queue]. A zero field means what the endpoint declares, or else the
@@ -88,11 +86,10 @@ type Schedule struct {
 	_ [0]func()
 }
 
-// checkForSchedule returns an error unless a schedule can have o.
+// checkForSchedule returns an error if o sets a field that a schedule cannot have.
 func (o *RunOptions) checkForSchedule() error {
-	_, err := o.plain()
-	return cmp.Or(o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout",
-		"LostAfter", "Priority", "Label", "ExpiresIn", "Unique"), err)
+	return o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout",
+		"LostAfter", "Priority", "Label", "ExpiresIn", "Unique")
 }
 
 // checkOnly returns an error if o sets another field than those named. what names the user of the options.
@@ -105,9 +102,9 @@ func (o *RunOptions) checkOnly(what string, fields ...string) error {
 	return nil
 }
 
-// plain returns o for a request. The backend checks the ranges that plain does not.
-func (o *RunOptions) plain() (runapi.Options, error) {
-	plain := runapi.Options{
+// plain returns o for a request or a declaration, and checks it.
+func (o *RunOptions) plain() (runopt.Plain, error) {
+	plain := runopt.Plain{
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
 		Delay: max(0, o.Delay), At: o.At.UTC(), ExpiresIn: o.ExpiresIn,
 		Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
@@ -137,8 +134,7 @@ func (o *RunOptions) plain() (runapi.Options, error) {
 	case o.AfterAny && o.After == nil:
 		return plain, fmt.Errorf("%w: AfterAny needs a list in After, which may be empty but not nil", ErrMisuse)
 	}
-	ranged := goworker.Options{Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, LostAfter: o.LostAfter}
-	if err := ranged.Check(); err != nil {
+	if _, err := plain.Parse(); err != nil {
 		return plain, fmt.Errorf("%w: RunOptions: %w", ErrMisuse, err)
 	}
 	return plain, nil

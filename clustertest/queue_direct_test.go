@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -24,7 +25,7 @@ func TestQueue_withoutHTTPIsTheSameRequest(t *testing.T) {
 		local := gateway.ForPrograms(s.Context(), s.front)
 		sender := runapi.Sender{Owner: "ann"}
 		ctx := gateway.WithSender(s.Context(), sender)
-		for _, spec := range []job.Spec{{}, {Retries: new(2), RetryOn: queue.OnAny, Priority: -1, Group: "a b", Label: "100%"}} {
+		for _, spec := range []job.Spec{{}, {Options: runopt.Options{Retries: new(2), RetryOn: runopt.OnAny, Priority: -1, Group: "a b", Label: "100%"}}} {
 			r := runapi.Request{Sender: sender, Actor: "shop", Endpoint: string(grind), Arg: []byte("0"), Run: identity.New()}
 			spec.Endpoint, spec.Arg = r.Endpoint, r.Arg
 			spec.Unattended, spec.NoInput = runs.Forever, true
@@ -61,7 +62,7 @@ func TestQueue_withoutHTTPIsCanceledAfterItsCallerHasLeft(t *testing.T) {
 		local := gateway.ForPrograms(s.Context(), s.front)
 		r := runapi.Request{Sender: runapi.Sender{Owner: "ann"}, Actor: "shop", Endpoint: string(grind), Arg: []byte("0"), Run: identity.New()}
 		// The delay keeps the run in the queue, where the cancel below reaches it only through its start.
-		spec := job.Spec{Endpoint: r.Endpoint, Arg: r.Arg, Unattended: runs.Forever, Delay: time.Hour}
+		spec := job.Spec{Endpoint: r.Endpoint, Arg: r.Arg, Unattended: runs.Forever, Options: runopt.Options{Delay: time.Hour}}
 		s.Cut(nil, s.front)
 		short, stop := context.WithTimeout(s.Context(), 100*time.Millisecond)
 		defer stop()

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -65,7 +66,7 @@ func TestAfter_aRunReadsWhatItHasWaitedForAndNothingElse(t *testing.T) {
 	defer narrow.Revoke(false)
 	narrow.AddShared(shared)
 	for spec, want := range map[*job.Spec]bool{
-		{After: self}: false, {After: member}: true, {After: shared}: false, {After: shared, AfterTree: true}: true,
+		{Options: runopt.Options{After: self}}: false, {Options: runopt.Options{After: member}}: true, {Options: runopt.Options{After: shared}}: false, {Options: runopt.Options{After: shared, AfterTree: true}}: true,
 	} {
 		if awaitsUnreadable(narrow, spec) != want {
 			w.Errorf("hiding the results of %+v: want %t", spec, want)

@@ -18,8 +18,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 )
@@ -214,7 +214,7 @@ func checkRun(ctx context.Context, mode *api.Mode) error {
 	case mode.Group != "": // The run could hold up or cancel any run of its owner.
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot put runs into a group, because that reaches runs which it has not started").
 			WithHint("leave out the group, or " + grant.HintOwner)
-	case !mayAwait(granted, mode.Spec()):
+	case !mayAwait(granted, mode.Spec):
 		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job's run can wait only for a run that this job has started, or for the job's own run").
 			WithHint("give the id of such a run, or " + grant.HintOwner)
 	}
@@ -225,7 +225,7 @@ func checkRun(ctx context.Context, mode *api.Mode) error {
 // itself, or an ancestor, because the waiting run learns how they have ended.
 func mayAwait(granted *grant.Grant, spec job.Spec) bool {
 	isForeign := func(id identity.UUID) bool { return !granted.HasRun(id) && !granted.Lineage.Has(id) }
-	if spec.After == queue.ListID(spec.AfterList) {
+	if spec.After == runopt.ListID(spec.AfterList) {
 		return !slices.ContainsFunc(spec.AfterList, isForeign)
 	}
 	return spec.After == identity.UUID{} || !isForeign(spec.After)

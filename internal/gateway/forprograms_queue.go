@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -46,7 +47,7 @@ func (p *Programs) TryQueue(ctx context.Context, r *runapi.Request, spec job.Spe
 	if refused != nil {
 		return false, nil //nolint:nilerr // The route explains it.
 	}
-	in := runInput{Name: r.Actor, Endpoint: r.Endpoint, Options: Options{Type: web.JSON, mode: api.QueueMode(&spec)}}
+	in := runInput{Name: r.Actor, Endpoint: r.Endpoint, Options: Options{Type: web.JSON, mode: api.Mode{Spec: spec, Queue: true}}}
 	spec.Request = in.hash(r.Owner, nil, r.Arg)
 	if r.Parent != (identity.UUID{}) {
 		spec.Parent, spec.Ancestors = r.Parent, journal.Lineage("").With(r.Parent)
@@ -114,6 +115,6 @@ func isOrdinary(r *runapi.Request) bool {
 }
 
 // hasOrdinaryOptions reports whether o neither refers to another run, nor has a time, which a header might round.
-func hasOrdinaryOptions(o *runapi.Options) bool {
-	return reflect.DeepEqual(o, &runapi.Options{Retries: o.Retries, RetryOn: o.RetryOn, Priority: o.Priority, Group: o.Group, Label: o.Label})
+func hasOrdinaryOptions(o *runopt.Plain) bool {
+	return reflect.DeepEqual(o, &runopt.Plain{Retries: o.Retries, RetryOn: o.RetryOn, Priority: o.Priority, Group: o.Group, Label: o.Label})
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/lend"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -103,7 +103,7 @@ func firstPredecessor(ctx context.Context, n *cluster.Node, run journal.Run) (fi
 // openRuns returns the open runs of a tree or a batch, the oldest last. After an error it returns none, and the next round
 // asks again.
 func openRuns(ctx context.Context, n *cluster.Node, root identity.UUID) []journal.Run {
-	if queue.IsList(root) {
+	if runopt.IsList(root) {
 		return runs.Client{Node: n}.SomeOpen(ctx, root, grant.Of(ctx).Caller)
 	}
 	list, _ := runs.Client{Node: n}.List(ctx, journal.RunQuery{Tree: root, Active: true, Limit: maxLendSearch})

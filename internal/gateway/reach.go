@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -41,7 +42,7 @@ func (c *call) limitToReach(ctx context.Context) error {
 		return runs.Client{Node: c.node}.CheckReachOfID(ctx, id, withTree)
 	}
 	awaited := []identity.UUID{spec.After}
-	if spec.After == queue.ListID(spec.AfterList) {
+	if spec.After == runopt.ListID(spec.AfterList) {
 		awaited = spec.AfterList
 	}
 	for _, id := range awaited {

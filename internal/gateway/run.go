@@ -285,7 +285,7 @@ func (in *runInput) hash(owner string, u *url.URL, body []byte) (request [sha256
 
 // work describes the job of in. arg is its argument, and timeout may be zero.
 func (in *runInput) work(arg []byte, timeout time.Duration) job.Work {
-	w := job.Work{Actor: in.Name, NoWait: !in.Wait, Spec: in.mode.Spec()}
+	w := job.Work{Actor: in.Name, NoWait: !in.Wait, Spec: in.mode.Spec}
 	w.Endpoint = in.Endpoint
 	w.Arg = arg
 	w.NoInput = in.NoInput && in.mode.Unattended > 0

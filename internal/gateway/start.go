@@ -44,7 +44,7 @@ func (c *call) startOnce(request journal.Hash) *answer {
 // findOrStart answers with the run that has the key of the work, through whichever gateway, or else starts it. It first
 // refuses a chosen id that could start a second run.
 func (c *call) findOrStart(ctx context.Context) *answer {
-	if err := c.in.mode.CheckRun(ctx, c.node); err != nil {
+	if err := c.in.mode.CheckID(ctx, c.node); err != nil {
 		return refusal(err)
 	}
 	if j := c.g.jobs.Find(c.in.mode.Run.String()); j != nil && job.Owner(j.By) != api.Me(ctx) { // No registrar knows that id yet.

@@ -1,8 +1,10 @@
 package job
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,7 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -25,59 +29,27 @@ type Spec struct {
 	// Avoid has the actors, as name@node, that must not get the job. Managers do not get it.
 	Avoid []string `cbor:"-"`
 
-	// Only the manager of a run acts on the following fields.
+	// Only the manager of a run, and the queue of the registrars, act on the following fields.
 
+	runopt.Options
 	Unattended time.Duration // If not zero, the job is a run, which is canceled after this long without a reader.
-	Timeout    time.Duration `cbor:",omitempty"` // Counts from the begin of the work. If zero, a default.
-	// The timeout is a [cluster.Kill]. Managers of earlier releases refuse that, and the following fields.
-	Kill  bool          `cbor:",omitempty"`
-	Label string        `cbor:",omitempty"` // For people.
-	Batch identity.UUID `cbor:",omitzero"`  // Runs of one batch are listed and canceled together.
+	Kill       bool          `cbor:",omitempty"` // The timeout is a [cluster.Kill].
+	Batch      identity.UUID `cbor:",omitzero"`  // Runs of one batch are listed and canceled together.
+	AtOnce     int           `cbor:",omitempty"` // How many runs of its Batch may work at once. Zero sets no limit.
 	// Key and Request are set by [Spec.SetKey].
 	Key     journal.Hash `cbor:",omitzero"`
 	Request journal.Hash `cbor:",omitzero"`
-	// Repeats is the earlier run of the batch whose job this one does again. A manager that does not know the field
-	// gets the run without it.
+	// Repeats is the earlier run of the batch whose job this one does again.
 	Repeats identity.UUID `cbor:",omitzero"`
-	// LostAfter is the lease of the run: its job is killed when no registrar has confirmed its node for this long. Zero
-	// leaves that to others, and a negative value asks for none; see [Spec.Lease].
-	LostAfter time.Duration `cbor:",omitempty"`
 	// Parent is the run or job that starts this one. If that is no run, Ancestors has the jobs above it, up to the
 	// nearest run. The dispatcher knows the rest.
 	Parent    identity.UUID   `cbor:",omitzero"`
 	Ancestors journal.Lineage `cbor:",omitempty"`
 
-	// Only the queue of the registrars acts on the following fields.
-
-	Priority int    `cbor:",omitempty"` // A run with a higher one begins before the other queued runs of its owner.
-	Group    string `cbor:",omitempty"` // Of the runs of one owner with this text, one works at a time.
-	Replace  bool   `cbor:",omitempty"` // The run cancels the older ones of its Group.
-	AtOnce   int    `cbor:",omitempty"` // How many runs of its Batch may work at once. Zero sets no limit.
-
-	Retries    *int          `cbor:",omitempty"` // How many attempts may follow the first. If nil, its function decides.
-	RetryOn    RetryOn       `cbor:",omitempty"`
-	RetryDelay time.Duration `cbor:",omitempty"` // The first pause.
-	DeployWait time.Duration `cbor:",omitempty"` // The wait for code that can take the run. Negative is none, and zero is unset.
-	Delay      time.Duration `cbor:",omitempty"` // The run is due after this time, or at At.
-	At         time.Time     `cbor:",omitzero"`
-	ExpiresIn  time.Duration `cbor:",omitempty"` // It ends unless it has begun this long after it was queued, or at ExpiresAt.
-	ExpiresAt  time.Time     `cbor:",omitzero"`
-	Unique     string        `cbor:",omitempty"` // While a run of the owner with this text is open, a start gets that one.
-	After      identity.UUID `cbor:",omitzero"`  // It waits for the success of this run or batch.
-	AfterTree  bool          `cbor:",omitempty"` // It also waits for the descendants of that run.
-	AfterAny   bool          `cbor:",omitempty"` // Any end will do.
-
-	AfterList []identity.UUID `cbor:",omitempty"` // The members, if After is a list; see [Spec.SetAfter].
-	Inputs    Inputs          `cbor:",omitzero"`
+	Inputs Inputs `cbor:",omitzero"`
 	// HideResults lets the job learn only how After has ended, because its starter may not read that work.
-	HideResults bool `cbor:",omitempty"`
-
-	Reach actorname.Set `cbor:",omitempty"` // Replace leaves the runs of other actors alone.
-
-	// UniqueWhile is empty or [WhileWaiting].
-	UniqueWhile string `cbor:",omitempty"`
-	// RequeueOnDrain says whether the run waits again after a drain, without a retry. If nil, its function decides.
-	RequeueOnDrain *bool `cbor:",omitempty"`
+	HideResults bool          `cbor:",omitempty"`
+	Reach       actorname.Set `cbor:",omitempty"` // Replace leaves the runs of other actors alone.
 }
 
 // Inputs names the work for which the original of a retry has waited. The retry reads its results, but does not wait.
@@ -92,6 +64,38 @@ type Inputs struct {
 func (s *Spec) SetKey(owner, key string, request journal.Hash) {
 	s.Key = sha256.Sum256(fmt.Appendf(nil, "%q %q", owner, key))
 	s.Request = request
+}
+
+// Plan returns what the queue needs of the options of s, or nil if s has none of that.
+func (s *Spec) Plan() *queue.Plan {
+	plan := queue.PlanOf(&s.Options)
+	if s.Reach != "" {
+		plan = cmp.Or(plan, new(queue.Plan))
+		plan.Extras.Reach = s.Reach
+	}
+	return plan
+}
+
+// AwaitsEndpoint reports whether s may be queued for a function that no actor has yet.
+func (s *Spec) AwaitsEndpoint() bool { return s.DeployWait > 0 && s.Program == nil }
+
+// Relate sets the fields by which a new run of s refers to others.
+func (s *Spec) Relate(r *journal.Run) {
+	r.Unique, r.After = s.Unique, s.After
+	r.Parent, r.Ancestors = s.Parent, s.Ancestors.With(s.Parent)
+}
+
+// CheckRun returns an error if s is not valid for a run. It reports only the first mistake.
+func (s *Spec) CheckRun() error {
+	switch {
+	case s.Program != nil && len(s.Program.Fetch) > 0:
+		return errors.New("a run cannot fetch files, because nobody may be there to take them")
+	case s.AtOnce < 0:
+		return fmt.Errorf("the limit of a batch cannot be negative, and this one is %d", s.AtOnce)
+	case s.AtOnce > 0 && s.Batch == identity.UUID{}:
+		return errors.New("a limit applies to the runs of a batch, and this run has no batch")
+	}
+	return s.Check()
 }
 
 // NeedsQueue reports whether only a queued run can do what s says.

@@ -17,12 +17,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestGroup_hasThePlaceholdersOfItsLine(t *testing.T) {
 	t.Parallel()
-	template := Template{Job: remote.Job{Actor: "a", Priority: 2, Group: "{/.}", Replace: true}}
+	template := Template{Job: remote.Job{Actor: "a", Options: runopt.Options{Priority: 2, Group: "{/.}", Replace: true}}}
 	job, err := template.jobFor(Item{Text: "x/y.txt"}, 0)
 	if got, want := template.describe(&job), "a --priority 2 --group y --replace -- x/y.txt"; err != nil || got != want {
 		t.Errorf("the job is %q, %v, want %q", got, err, want)
@@ -78,7 +79,7 @@ func TestRun_queuesTheRunsOfAGroupInOrder(t *testing.T) {
 	}
 	items, _ := ParseList([]byte(strings.Join(lines, "\n")), false)
 	var out bytes.Buffer
-	job := remote.Job{Actor: "a", Group: "g", Detach: true, Unattended: runs.Forever}
+	job := remote.Job{Actor: "a", Options: runopt.Options{Group: "g"}, Detach: true, Unattended: runs.Forever}
 	b, err := New(Config{Template: Template{Job: job, JSON: "{}"}, Items: items, Jobs: 3, Dir: t.TempDir(), Stdout: &out, Stderr: &out})
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // A Template makes a job of each line.
@@ -143,7 +143,7 @@ func (in input) group() (string, error) {
 	if text == "" && in.Job.Group != "" {
 		return "", fmt.Errorf("%w leaves --group empty", errEmptyCell)
 	}
-	if err := runs.CheckGroup(text); err != nil {
+	if err := runopt.CheckLine("group", text); err != nil {
 		return "", fmt.Errorf("%w: %w", errGroup, err)
 	}
 	return text, nil

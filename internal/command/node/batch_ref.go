@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job/batches"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -51,7 +51,7 @@ func (f *labelFlags) refs(cmd *cobra.Command, args []string) (refs []batches.Ref
 		refs = append(refs, batches.Ref{Text: f.label, Kind: batches.KindLabel, By: f.by})
 	}
 	for _, ref := range refs {
-		if ref.Text == "" || runs.CheckLabel(ref.Text) != nil {
+		if ref.Text == "" || runopt.CheckLine("label", ref.Text) != nil {
 			return nil, cli.Errorf(cli.Usage, "tandem batch lists the batches, and tandem runs the runs", "%.64q is neither an id nor a label", ref.Text)
 		}
 	}

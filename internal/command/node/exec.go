@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -38,7 +39,6 @@ type execution struct {
 	plan        planFlags
 	job         remote.Job
 	json, stdin string
-	lostAfter   string
 	env         []string
 	unattended  string
 	errorCode   uint8 // exit code for the command's own failures; if zero, the code of the error
@@ -103,7 +103,7 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
 	cmd.Flags().BoolVar(&e.job.Kill, "kill", false, "at Ctrl-C or --timeout, kill the processes of the work at once, without time to clean up")
 	cmd.Flags().BoolVarP(&e.job.Detach, "detach", "d", false, "start a run, print its id and return")
 	cmd.Flags().StringVar(&e.unattended, "unattended", "", "let the work go on for this `TIME` while nobody is attached, like 30s or forever (default: 0; with -d, forever)")
-	cmd.Flags().StringVar(&e.lostAfter, "lost-after", "", "kill the run and call it lost if its machine is silent for this `TIME`, like 5m or never (default: as its pool or machine says; else 15m in a group or if retried when lost)")
+	cmd.Flags().String("lost-after", "", "kill the run and call it lost if its machine is silent for this `TIME`, like 5m or never (default: as its pool or machine says; else 15m in a group or if retried when lost)")
 	cmd.Flags().BoolVar(&e.job.Queue, "queue", false, "as -d, but return at once: the run waits in the cluster for a worker")
 	cmd.Flags().StringVar(&e.job.Label, "label", "", "a `TEXT` by which tandem runs finds the run (default: none)")
 	cmd.Flags().Uint8Var(&e.errorCode, "error-code", 0, "exit with this `CODE` if this command fails itself, not the program (default: see help exit-codes)")
@@ -195,7 +195,7 @@ func (e *execution) parseRun(cmd *cobra.Command) (err error) {
 	if job.Label != "" && job.Unattended == 0 {
 		return cli.Errorf(cli.Usage, "add -d, --queue or --unattended", "--label: only runs have one")
 	}
-	if err := runs.CheckLabel(job.Label); err != nil {
+	if err := runopt.CheckLine("label", job.Label); err != nil {
 		return cli.Errorf(cli.Usage, "give one short line of text", "--label: %w", err)
 	}
 	return e.parseLostAfter(cmd)

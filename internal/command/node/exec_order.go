@@ -7,8 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // orderFlags are the flags that make the work a queued run, whatever their values are.
@@ -37,10 +36,10 @@ func (e *execution) parseOrder(cmd *cobra.Command) error {
 	case !slices.ContainsFunc(orderFlags, given):
 		return nil
 	}
-	if err := runs.CheckOrder(&job.Spec{Priority: j.Priority}); err != nil {
+	if err := (&runopt.Options{Priority: j.Priority}).Check(); err != nil {
 		return cli.Errorf(cli.Usage, "give a number like 10 or -1", "--priority: %w", err)
 	}
-	if err := runs.CheckGroup(j.Group); err != nil {
+	if err := runopt.CheckLine("group", j.Group); err != nil {
 		return cli.Errorf(cli.Usage, "give one short line of text", "--group: %w", err)
 	}
 	j.Queue = true
@@ -52,14 +51,11 @@ func (e *execution) parseOrder(cmd *cobra.Command) error {
 }
 
 // parseLostAfter checks --lost-after. It is called after parseOrder, which may make the work a run.
-func (e *execution) parseLostAfter(cmd *cobra.Command) (err error) {
-	if !cmd.Flags().Changed("lost-after") {
-		return nil
+func (e *execution) parseLostAfter(cmd *cobra.Command) error {
+	if err := setOptions(cmd, &e.job.Options, "lost-after"); err != nil {
+		return err
 	}
-	if e.job.LostAfter, err = job.ParseLostAfter(e.lostAfter); err != nil {
-		return cli.Errorf(cli.Usage, "say how long the machine of the run may be silent", "--lost-after %.40q: %w", e.lostAfter, err)
-	}
-	if e.job.Unattended == 0 {
+	if e.job.LostAfter != 0 && e.job.Unattended == 0 {
 		return cli.Errorf(cli.Usage, "add -d, --queue or --unattended; other work ends as soon as its machine is silent", "--lost-after: only runs have a lease")
 	}
 	return nil

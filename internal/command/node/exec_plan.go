@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,81 +11,98 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // These are the names of the planFlags.
 var (
-	laterFlags = []string{"delay", "at", "expires", "after", "after-tree", "after-any"}
-	onceFlags  = []string{"unique", "unique-while", "id"}
+	retryFlagNames = []string{"retries", "retry-on", "retry-delay", "requeue-on-drain", "deploy-wait"}
+	laterFlags     = []string{"delay", "at", "expires", "after", "after-tree", "after-any"}
+	onceFlags      = []string{"unique", "unique-while", "id"}
 )
 
-// planFlags say when and how often a queued run begins.
+const (
+	usageRequeue = "if the stop of its machine cancels a run, queue it again without using up a retry"
+	hintLocal    = "a local time works, too, like '2030-01-31 18:00'"
+)
+
+// optionHints has a hint for each flag that [runopt.Options.Set] can refuse.
+var optionHints = map[string]string{
+	"retries":      "say how many attempts may follow the first",
+	"retry-on":     "write it like --retry-on error,timeout",
+	"retry-delay":  "say how long the first retry waits",
+	"deploy-wait":  "say how long a deploy may take",
+	"delay":        "say how long the run waits; --at takes a time",
+	"at":           hintLocal + "; --delay takes a duration",
+	"expires":      hintLocal,
+	"unique-while": "write it like --unique-while waiting",
+	"lost-after":   "say how long the machine of the run may be silent",
+}
+
+// setOptions parses those of the named flags that are given.
+func setOptions(cmd *cobra.Command, o *runopt.Options, names ...string) error {
+	for _, name := range names {
+		flag := cmd.Flags().Lookup(name)
+		if !flag.Changed {
+			continue
+		}
+		given := flag.Value.String()
+		text := given
+		if name == "at" || name == "expires" {
+			text = withZone(given)
+		}
+		if err := o.Set(name, text); err != nil {
+			return cli.Errorf(cli.Usage, optionHints[name], "--%s %.40q: %w", name, given, err)
+		}
+	}
+	return nil
+}
+
+// planFlags hold those flags of a queued run that are not parsed by their names.
 type planFlags struct {
-	retry              *retryFlags
-	delay, at, expires string
-	after, afterTree   []string
-	afterIDs           []identity.UUID // Their values; zero where that is no whole id.
-	id                 string
+	after, afterTree []string
+	afterIDs         []identity.UUID // Their values; zero where that is no whole id.
+	id               string
 }
 
 func (e *execution) addPlanFlags(cmd *cobra.Command) {
 	p, f := &e.plan, cmd.Flags()
-	p.retry = addRetryFlags(cmd)
-	f.StringVar(&p.delay, "delay", "", "let the run wait for this `TIME`, like 30s or 2d (default: 0)")
-	f.StringVar(&p.at, "at", "", "let the run wait until this `TIME`, like '2030-01-31 18:00' here, or 2030-01-31T18:00:00Z (default: now)")
-	f.StringVar(&p.expires, "expires", "", "end the run if it has not begun by this `TIME`: a duration from now, or a time as for --at (default: none)")
+	f.String("retries", "", "try a failed run again, up to `N` times (default: as its function says, or 0)")
+	f.String("retry-on", "", "retry after these `ENDS`: error, timeout, drained, lost (default: as its function says, or error,drained)")
+	f.String("retry-delay", "", "the `TIME` before the first retry; later pauses are longer (default: as its function says, or 1s)")
+	f.String("deploy-wait", "", "wait this `TIME` for a machine whose code can take the run (default: as its function says, or 0s)")
+	f.Bool("requeue-on-drain", false, usageRequeue)
+	f.String("delay", "", "let the run wait for this `TIME`, like 30s or 2d (default: 0)")
+	f.String("at", "", "let the run wait until this `TIME`, like '2030-01-31 18:00' here, or 2030-01-31T18:00:00Z (default: now)")
+	f.String("expires", "", "end the run if it has not begun by this `TIME`: a duration from now, or a time as for --at (default: none)")
 	f.StringArrayVar(&p.after, "after", nil, "begin when the run or batch with this `ID` has succeeded; any other end cancels the run; repeat it for several runs (default: none)")
 	f.StringArrayVar(&p.afterTree, "after-tree", nil, "as --after, but also wait for all descendants of the run with this `ID` (default: none)")
-	f.BoolVar(&e.job.Options.AfterAny, "after-any", false, "with --after or --after-tree, begin after any end; a program reads it in $TANDEM_AFTER_STATE")
-	f.StringVar(&e.job.Options.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended, use that run and queue nothing (default: none)")
-	f.StringVar(&e.job.Options.UniqueWhile, "unique-while", "", "the `STATE` in which --unique uses a run: open, or waiting, so that one more follows a run that works (default: open)")
+	f.BoolVar(&e.job.AfterAny, "after-any", false, "with --after or --after-tree, begin after any end; a program reads it in $TANDEM_AFTER_STATE")
+	f.StringVar(&e.job.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended, use that run and queue nothing (default: none)")
+	f.String("unique-while", "", "the `STATE` in which --unique uses a run: open, or waiting, so that one more follows a run that works (default: open)")
 	f.StringVar(&p.id, "id", "", "give the run this `UUID`; the same command then gets the same run (default: a new one)")
 }
 
 // parsePlan checks the flags of addPlanFlags, and sets e.job.Options and e.job.ChosenID.
 func (e *execution) parsePlan(cmd *cobra.Command) error {
-	p, plan := &e.plan, &e.job.Options
-	for _, err := range []error{p.retry.parse(cmd, plan), p.parseTimes(cmd, plan), p.parseAfter(cmd, plan), e.parseOnce(cmd), parseUniqueWhile(cmd, plan)} {
-		if err != nil {
-			return err
-		}
-	}
-	given := cmd.Flags().Changed
-	switch {
-	case given("each") && given("delay") && !e.job.Detach:
-		return cli.Errorf(cli.Usage, "add -d, or use --at", "without -d, --each queues its jobs one by one, so their delays would add up")
-	case e.stdin != "" && p.retry.requeue:
-		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --requeue-on-drain")
-	case e.stdin != "" && plan.Retries != nil && *plan.Retries > 0:
-		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --retries")
-	}
-	return nil
-}
-
-// parseTimes reads --delay, --at and --expires.
-func (p *planFlags) parseTimes(cmd *cobra.Command, plan *job.Spec) (err error) {
-	const hintLocal = "a local time works, too, like '2030-01-31 18:00'"
-	given := cmd.Flags().Changed
+	plan, given := &e.job.Options, cmd.Flags().Changed
 	if given("delay") && given("at") {
 		return cli.Errorf(cli.Usage, "leave out one of them", "both --delay and --at")
 	}
-	if given("delay") {
-		if plan.Delay, err = job.ParseDelay(p.delay); err != nil {
-			return cli.Errorf(cli.Usage, "say how long the run waits; --at takes a time", "--delay %.40q: %w", p.delay, err)
-		}
+	if err := cmp.Or(setOptions(cmd, plan, runopt.PlanNames...), e.plan.parseAfter(cmd, plan), e.parseOnce(cmd)); err != nil {
+		return err
 	}
-	if given("at") {
-		if plan.At, err = job.ParseAt(withZone(p.at)); err != nil {
-			return cli.Errorf(cli.Usage, hintLocal+"; --delay takes a duration", "--at %.40q: %w", p.at, err)
-		}
-	}
-	if given("expires") {
-		if plan.ExpiresIn, plan.ExpiresAt, err = job.ParseExpires(withZone(p.expires)); err != nil {
-			return cli.Errorf(cli.Usage, hintLocal, "--expires %.40q: %w", p.expires, err)
-		}
+	switch {
+	case given("unique-while") && plan.Unique == "":
+		return cli.Errorf(cli.Usage, "give a text, like --unique doc-42", "--unique-while without --unique")
+	case given("each") && given("delay") && !e.job.Detach:
+		return cli.Errorf(cli.Usage, "add -d, or use --at", "without -d, --each queues its jobs one by one, so their delays would add up")
+	case e.stdin != "" && plan.Policy().RequeueOnDrain:
+		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --requeue-on-drain")
+	case e.stdin != "" && plan.Policy().Retries > 0:
+		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --retries")
 	}
 	return nil
 }
@@ -98,7 +116,7 @@ func withZone(text string) string {
 }
 
 // parseAfter reads --after, --after-tree and --after-any. It leaves the last digits of an id to findAfter.
-func (p *planFlags) parseAfter(cmd *cobra.Command, plan *job.Spec) error {
+func (p *planFlags) parseAfter(cmd *cobra.Command, plan *runopt.Options) error {
 	plan.AfterTree = cmd.Flags().Changed("after-tree")
 	switch n := len(p.after) + len(p.afterTree); {
 	case n == 0 && plan.AfterAny:
@@ -134,8 +152,8 @@ func (e *execution) findAfter(cmd *cobra.Command) error {
 				p.afterIDs[i], err = remote.WholeID(ctx, to, text)
 			}
 		}
-		e.job.Options.SetAfter(p.afterIDs)
-		e.each.Job.Options.SetAfter(p.afterIDs)
+		e.job.SetAfter(p.afterIDs)
+		e.each.Job.SetAfter(p.afterIDs)
 		return err
 	})
 }
@@ -151,10 +169,10 @@ func (e *execution) parseOnce(cmd *cobra.Command) error {
 			return cli.Errorf(cli.Usage, "leave out one of them: the run may exist, with input of its own", "both -i and --%s", name)
 		}
 	}
-	if e.job.Options.Unique == "" && given("unique") { // A script's variable is not set.
+	if e.job.Unique == "" && given("unique") { // A script's variable is not set.
 		return cli.Errorf(cli.Usage, "give a text, like --unique doc-42", "--unique: empty")
 	}
-	if err := job.CheckUnique(e.job.Options.Unique); err != nil {
+	if err := runopt.CheckUnique(e.job.Unique); err != nil {
 		return cli.Errorf(cli.Usage, "give one short line of text", "--unique: %w", err)
 	}
 	if !given("id") {
@@ -165,20 +183,5 @@ func (e *execution) parseOnce(cmd *cobra.Command) error {
 		return cli.Errorf(cli.Usage, "make one with uuidgen", "--id %.40q: %w", e.plan.id, err)
 	}
 	e.job.ChosenID = id
-	return nil
-}
-
-// parseUniqueWhile checks --unique-while.
-func parseUniqueWhile(cmd *cobra.Command, plan *job.Spec) (err error) {
-	if !cmd.Flags().Changed("unique-while") {
-		return nil
-	}
-	if plan.Unique == "" {
-		return cli.Errorf(cli.Usage, "give a text, like --unique doc-42", "--unique-while without --unique")
-	}
-	given := plan.UniqueWhile
-	if plan.UniqueWhile, err = job.ParseUniqueWhile(given); err != nil {
-		return cli.Errorf(cli.Usage, "write it like --unique-while waiting", "--unique-while %.40q: %w", given, err)
-	}
 	return nil
 }

@@ -21,12 +21,12 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
@@ -50,7 +50,7 @@ type local struct {
 	origins           []string
 	state             string // directory of the registrar, and of the notes of all nodes
 	notes             string // see shareNotes
-	lostAfter         job.LostAfter
+	lostAfter         runopt.LostAfter
 	file              string // settings file from which the nodes take pools, tools and limits
 	watchFile         bool   // whether the nodes reload that file when it changes
 	watchesCode       bool   // whether they reload code when it changes

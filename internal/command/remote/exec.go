@@ -122,14 +122,9 @@ func (e *execution) because(cause error) error {
 
 // work describes the job. Without an argument or input for an endpoint, it asks for a program first.
 func (e *execution) work() job.Work {
-	p := &e.Options
 	w := job.Work{Actor: e.Actor, Spec: job.Spec{
-		Endpoint: e.Endpoint, Avoid: e.placement.avoid(),
-		Unattended: e.Unattended, Timeout: e.Timeout, Kill: e.Kill, Label: e.Label, Batch: e.Batch, Repeats: e.Repeats,
-		Priority: e.Priority, Group: e.Group, Replace: e.Replace, AtOnce: e.AtOnce, LostAfter: e.LostAfter,
-		Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.DeployWait, Unique: p.Unique,
-		UniqueWhile: p.UniqueWhile, RequeueOnDrain: p.RequeueOnDrain,
-		Delay: p.Delay, At: p.At, ExpiresIn: p.ExpiresIn, ExpiresAt: p.ExpiresAt, After: p.After, AfterList: p.AfterList, AfterTree: p.AfterTree, AfterAny: p.AfterAny,
+		Endpoint: e.Endpoint, Avoid: e.placement.avoid(), Options: e.Options,
+		Unattended: e.Unattended, Kill: e.Kill, Batch: e.Batch, AtOnce: e.AtOnce, Repeats: e.Repeats,
 	}}
 	if e.Logs {
 		w.Logs = e.writeLog

@@ -169,13 +169,13 @@ func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
 
 // runMatchesRequest reports whether the run shows the options that were sent for it in headers.
 func (e *execution) runMatchesRequest() bool {
-	run, options := &e.run, &e.Options
-	if options.Delay != 0 && run.NotBefore.IsZero() {
+	run := &e.run
+	if e.Delay != 0 && run.NotBefore.IsZero() {
 		return false
 	}
 	hasOrder := run.Priority == e.Priority && run.Group == e.Group
 	hasNames := run.Label == e.Label && run.Batch == e.Batch
-	hasPlan := run.Unique == options.Unique && run.After == options.After
+	hasPlan := run.Unique == e.Unique && run.After == e.After
 	return hasOrder && hasNames && hasPlan
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -92,7 +93,7 @@ func TestExec_outlastsTheDefaultLimitOfAGateway(t *testing.T) {
 	for _, inBatch := range []bool{false, true} {
 		for _, timeout := range []time.Duration{0, time.Hour} {
 			for _, endpoint := range []string{"", "long"} {
-				j, addr := Job{Endpoint: endpoint, InBatch: inBatch, Timeout: timeout}, startBusyPool(t, 2*hour, 2*hour)
+				j, addr := Job{Endpoint: endpoint, InBatch: inBatch, Options: runopt.Options{Timeout: timeout}}, startBusyPool(t, 2*hour, 2*hour)
 				wg.Go(func() {
 					if got, err := execAt(t, addr, j); got != "done\n" || err != nil {
 						t.Errorf("endpoint %q, in a batch %t, timeout %v: got %q, %v", endpoint, inBatch, timeout, got, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -58,7 +59,7 @@ func TestExec_saysWhyAGatewayHasNotQueuedTheRun(t *testing.T) {
 		}
 		t.Cleanup(gw.Close)
 		var out bytes.Buffer
-		j := Job{Actor: "a", Queue: true, Detach: true, Unattended: runs.Forever, Priority: 3, Group: "a b", Replace: true, LostAfter: time.Minute, Stdout: &out, Stderr: &out}
+		j := Job{Actor: "a", Queue: true, Detach: true, Unattended: runs.Forever, Options: runopt.Options{Priority: 3, Group: "a b", Replace: true, LostAfter: time.Minute}, Stdout: &out, Stderr: &out}
 		ctx, giveUp := context.WithCancel(t.Context())
 		t.Cleanup(giveUp)
 		var sent identity.UUID

@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -101,26 +102,18 @@ type Job struct {
 	Stdout, Stderr io.Writer
 	Logs           bool // Stderr also gets what a function prints.
 
-	Timeout    time.Duration
+	runopt.Options // All but Timeout are for runs.
+
 	InBatch    bool          // One of many jobs. Its wait for a worker does not count for the timeout.
 	Kill       bool          // A cancel or the timeout leaves no time to clean up.
 	Unattended time.Duration // If not zero, the job is a run.
 	Detach     bool          // Print the id of the run in place of its output.
 	Queue      bool          // The run gets its id at once, and waits for a worker in the cluster.
-	Label      string
 	Batch      identity.UUID
 	Repeats    identity.UUID // The earlier run of Batch whose job this run does again. [Wait] then ignores its failure.
-	LostAfter  time.Duration // The lease of a run, see [job.Spec].
+	AtOnce     int           // The limit of Batch, see [job.Spec].
+	IsTied     bool          // The user has not asked for a run, so it is canceled however this command ends.
 
-	// Only queued runs take these, see [job.Spec].
-	Priority int
-	Group    string
-	Replace  bool
-	AtOnce   int
-	IsTied   bool // The user has not asked for a run, so it is canceled however this command ends.
-
-	// Options has the fields for which [job.Spec.Plan] stands. Its other fields are not used.
-	Options job.Spec
 	// ChosenID, unless it is zero, is the id that the user wants for the queued run.
 	ChosenID identity.UUID
 	// RunID, unless it is zero, repeats the start of that queued run, which may exist.

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -42,14 +43,14 @@ func (e *execution) announce(id identity.UUID) error {
 
 // isShared reports whether the run is that of an earlier start with the same unique text.
 func (e *execution) isShared() bool {
-	return e.Options.Unique != "" && e.run.Unique == e.Options.Unique && e.run.ID != e.askedID
+	return e.Unique != "" && e.run.Unique == e.Unique && e.run.ID != e.askedID
 }
 
 // needsOwnID reports whether a gateway must not choose the id of the run.
-func (e *execution) needsOwnID() bool { return e.ChosenID != identity.UUID{} || e.Options.Unique != "" }
+func (e *execution) needsOwnID() bool { return e.ChosenID != identity.UUID{} || e.Unique != "" }
 
 // hasOptions reports whether the job has Options or a ChosenID.
-func (e *execution) hasOptions() bool { return e.needsOwnID() || e.Options.Plan() != nil }
+func (e *execution) hasOptions() bool { return e.needsOwnID() || queue.PlanOf(&e.Options) != nil }
 
 // requestHash tells apart the jobs to which a user gives the same id. It is zero for an id of this command, which has
 // only one job.

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -58,7 +59,7 @@ func waitText(run *journal.Run) (text string, ok bool) {
 			return oneLine(w.Text), true
 		}
 	}
-	if queue.IsList(run.After) && run.Attempt <= 1 {
+	if runopt.IsList(run.After) && run.Attempt <= 1 {
 		return "after a list of runs", true
 	}
 	if run.After != (identity.UUID{}) && run.Attempt <= 1 {

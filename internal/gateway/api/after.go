@@ -7,8 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -22,8 +21,8 @@ func (h *PlanHeaders) ReadAfter(r *http.Request, load func(*http.Request) ([]byt
 	switch {
 	case err != nil || count < 0 || h.After != "":
 		return web.Problemf(http.StatusBadRequest, "invalid", "X-Tandem-After-Count: %.40q: want a number from 0, and no X-Tandem-After", h.AfterCount)
-	case count > queue.MaxList:
-		return web.Problemf(http.StatusBadRequest, "invalid", "%v", job.ErrLongList)
+	case count > runopt.MaxList:
+		return web.Problemf(http.StatusBadRequest, "invalid", "%v", runopt.ErrLongList)
 	case count == 0:
 		return nil
 	}
@@ -45,11 +44,16 @@ func (h *PlanHeaders) ReadAfter(r *http.Request, load func(*http.Request) ([]byt
 	return nil
 }
 
-// parseAfter lets spec wait for the ids in h.After, or for an empty list.
-func (h *PlanHeaders) parseAfter(spec *job.Spec) error {
+// parseAfter lets the run wait for the tree in h.AfterTree, for the ids in h.After, or for an empty list.
+func (h *PlanHeaders) parseAfter(o *runopt.Options) (err error) {
+	if h.AfterTree != "" {
+		o.AfterTree = true
+		o.After, err = parseWholeID(h.AfterTree)
+		return inHeader("X-Tandem-After-Tree", h.AfterTree, err)
+	}
 	if h.After == "" {
 		if h.AfterCount != "" {
-			spec.SetAfter(nil)
+			o.SetAfter(nil)
 		}
 		return nil
 	}
@@ -57,10 +61,10 @@ func (h *PlanHeaders) parseAfter(spec *job.Spec) error {
 	for text := range strings.SplitSeq(h.After, ",") {
 		id, err := parseWholeID(strings.TrimSpace(text))
 		if err != nil {
-			return err
+			return inHeader("X-Tandem-After", h.After, err)
 		}
 		ids = append(ids, id)
 	}
-	spec.SetAfter(ids)
+	o.SetAfter(ids)
 	return nil
 }

@@ -95,9 +95,9 @@ func (h *Headers) parseUsersID() (identity.UUID, error) {
 // isVersion7 reports whether id has the version 7 and the variant bits of RFC 9562. Such an id begins with its time.
 func isVersion7(id identity.UUID) bool { return id[6]>>4 == 7 && id[8]>>6 == 2 }
 
-// CheckRun returns an error unless the cluster can make sure that the chosen id of m starts only one run. It also refuses
+// CheckID returns an error unless the cluster can make sure that the chosen id of m starts only one run. It also refuses
 // an id from a job. It checks only an id from the query, and none from the header X-Tandem-Run.
-func (m *Mode) CheckRun(ctx context.Context, n *cluster.Node) error {
+func (m *Mode) CheckID(ctx context.Context, n *cluster.Node) error {
 	const useKey = "send an Idempotency-Key instead"
 	if m.Run == (identity.UUID{}) || m.IsUsersID {
 		return nil

@@ -1,14 +1,12 @@
 package api
 
 import (
-	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strconv"
 
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -24,37 +22,29 @@ type OrderHeaders struct {
 	Ordered  bool   `query:"ordered" doc:"It changes nothing here. Gateways of earlier releases ignore the headers for a priority, a group and a limit, but refuse a request with this parameter."`
 }
 
-// An Order is what [OrderHeaders] say. Its fields are those of a [job.Spec].
-type Order struct {
-	Priority int
-	Group    string
-	Replace  bool
-	AtOnce   int
-}
-
 // needsQueue reports whether a header is there that only a queued run can have.
 func (h *OrderHeaders) needsQueue() bool { return h.Priority+h.Group+h.AtOnce != "" }
 
-// parse reads h. all are the headers of the request.
-func (h *OrderHeaders) parse(all http.Header) (o Order, err error) {
-	if err := checkSingle(all, []string{"X-Tandem-Priority", "X-Tandem-Group", "X-Tandem-Replace", "X-Tandem-At-Once"}); err != nil {
-		return o, err
+// parse sets the fields of s that h has. all are the headers of the request.
+func (h *OrderHeaders) parse(all http.Header, s *job.Spec) (err error) {
+	if err := checkSingle(all, "X-Tandem-Priority", "X-Tandem-Group", "X-Tandem-Replace", "X-Tandem-At-Once"); err != nil {
+		return err
 	}
-	if o.Priority, err = parseNumber("X-Tandem-Priority", h.Priority); err != nil {
-		return o, err
+	if s.Priority, err = parseNumber("X-Tandem-Priority", h.Priority); err != nil {
+		return err
 	}
-	if o.AtOnce, err = parseNumber("X-Tandem-At-Once", h.AtOnce); err != nil {
-		return o, err
+	if s.AtOnce, err = parseNumber("X-Tandem-At-Once", h.AtOnce); err != nil {
+		return err
 	}
-	if o.Group, err = url.PathUnescape(h.Group); err != nil {
-		return o, web.Problemf(http.StatusBadRequest, "invalid", "X-Tandem-Group: %v", err).WithHint(hintEncode)
+	if s.Group, err = url.PathUnescape(h.Group); err != nil {
+		return web.Problemf(http.StatusBadRequest, "invalid", "X-Tandem-Group: %v", err).WithHint(hintEncode)
 	}
-	o.Replace, err = parseBool("X-Tandem-Replace", h.Replace)
-	return o, err
+	s.Replace, err = parseBool("X-Tandem-Replace", h.Replace)
+	return err
 }
 
 // checkSingle returns a problem if a header with one of these canonical names is empty, or is there twice.
-func checkSingle(all http.Header, names []string) error {
+func checkSingle(all http.Header, names ...string) error {
 	for _, name := range names {
 		if values := all[name]; len(values) > 1 || len(values) == 1 && values[0] == "" {
 			return web.Problemf(http.StatusBadRequest, "invalid", "%s is empty, or is there twice", name).WithHint("give it one value, or leave it out")
@@ -72,29 +62,15 @@ func parseNumber(name, text string) (int, error) {
 	return int(n), nil
 }
 
-// checkOrder returns a problem unless the order of m is valid.
-func (m *Mode) checkOrder() error {
-	spec := job.Spec{Batch: m.Batch}
-	m.Apply(&spec)
-	if err := runs.CheckOrder(&spec); err != nil {
+// check returns a problem unless the options of m are valid.
+func (m *Mode) check() error {
+	order := job.Spec{Batch: m.Batch, AtOnce: m.AtOnce, Options: runopt.Options{Priority: m.Priority, Group: m.Group, Replace: m.Replace}}
+	if err := order.CheckRun(); err != nil {
 		return web.Problemf(http.StatusBadRequest, "invalid", "%v", err).
 			WithHint("X-Tandem-Priority, X-Tandem-Group and X-Tandem-At-Once give these; X-Tandem-Replace needs a group, and a limit needs X-Tandem-Batch")
 	}
-	return nil
-}
-
-// Apply sets the fields of spec that o has.
-func (o Order) Apply(spec *job.Spec) {
-	spec.Priority = o.Priority
-	spec.Group = o.Group
-	spec.Replace = o.Replace
-	spec.AtOnce = o.AtOnce
-}
-
-// AddTo writes o to the hash of a request. It writes nothing if o is zero, so that gateways of all releases get the same
-// hash for such a request.
-func (o Order) AddTo(hash io.Writer) {
-	if o != (Order{}) {
-		_, _ = fmt.Fprintf(hash, "order %d %q %t %d ", o.Priority, o.Group, o.Replace, o.AtOnce) // A write to a hash never fails.
+	if err := m.Check(); err != nil {
+		return web.Problemf(http.StatusBadRequest, "invalid", "%v", err)
 	}
+	return nil
 }

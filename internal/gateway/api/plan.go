@@ -7,11 +7,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
+	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -22,19 +23,15 @@ const (
 	ParamCall       = "call"
 )
 
-// RetryHeaders are the headers that say when a run is tried again.
-type RetryHeaders struct {
-	Retries    string `header:"X-Tandem-Retries" doc:"How many attempts may follow the first. The default is that of the function, or else 0. It implies X-Tandem-Queue."`
-	RetryOn    string `header:"X-Tandem-Retry-On" doc:"After which ends the run is tried again: error, timeout, drained or lost, with commas between them. The default is error,drained."`
-	RetryDelay string `header:"X-Tandem-Retry-Delay" doc:"The pause before the first retry, like 5s. Later pauses are longer. The default is 1s."`
-
+// PlanHeaders are the headers for retries, for a later begin and for unique runs. Each implies the queue. Those of
+// [runopt.PlanNames] are read by their names, so their fields only describe the API.
+type PlanHeaders struct {
+	Retries        string `header:"X-Tandem-Retries" doc:"How many attempts may follow the first. The default is that of the function, or else 0. It implies X-Tandem-Queue."`
+	RetryOn        string `header:"X-Tandem-Retry-On" doc:"After which ends the run is tried again: error, timeout, drained or lost, with commas between them. The default is error,drained."`
+	RetryDelay     string `header:"X-Tandem-Retry-Delay" doc:"The pause before the first retry, like 5s. Later pauses are longer. The default is 1s."`
 	RequeueOnDrain string `header:"X-Tandem-Requeue-On-Drain" doc:"With true, a run that the stop of its node has canceled waits again, and uses up no retry. The default is that of the function, or else false. It implies X-Tandem-Queue."`
 	DeployWait     string `header:"X-Tandem-Deploy-Wait" doc:"How long the run waits for a deploy, like 10m, if no machine has its function or takes its arguments. It implies X-Tandem-Queue."`
-}
 
-// PlanHeaders are the headers for retries, for a later begin and for unique runs. Each implies the queue.
-type PlanHeaders struct {
-	RetryHeaders
 	Delay      string `header:"X-Tandem-Delay" doc:"The run is due after this time, like 10m. It implies X-Tandem-Queue."`
 	At         string `header:"X-Tandem-At" doc:"The run is due at this time (RFC 3339). It implies X-Tandem-Queue."`
 	Expires    string `header:"X-Tandem-Expires" doc:"A duration from now, or a time. If the run has not begun by then, it ends in the state deadline. It implies X-Tandem-Queue."`
@@ -50,73 +47,44 @@ type PlanHeaders struct {
 	UniqueWhile string `header:"X-Tandem-Unique-While" doc:"With waiting, X-Tandem-Unique does not give a run that works: one more is queued, and begins after that run. The default is open."`
 }
 
-// planNames are the names of [PlanHeaders].
-var planNames = []string{
-	"X-Tandem-Retries", "X-Tandem-Retry-On", "X-Tandem-Retry-Delay", "X-Tandem-Delay", "X-Tandem-At", "X-Tandem-Expires",
-	"X-Tandem-Unique", "X-Tandem-After", "X-Tandem-After-Count", "X-Tandem-After-Tree", "X-Tandem-After-Any", "X-Tandem-Run", "X-Tandem-Deploy-Wait",
-	"X-Tandem-Unique-While", "X-Tandem-Requeue-On-Drain",
-}
+// HeaderOf returns the header for one of [runopt.PlanNames].
+func HeaderOf(option string) string { return http.CanonicalHeaderKey("X-Tandem-" + option) }
 
-// Parse sets the fields of spec that h has. The error is a problem.
-func (h RetryHeaders) Parse(spec *job.Spec) error {
-	if h.RequeueOnDrain != "" {
-		isOn, err := parseBool("X-Tandem-Requeue-On-Drain", h.RequeueOnDrain)
-		if err != nil {
-			return err
-		}
-		spec.RequeueOnDrain = &isOn
+// planNames are the names of [PlanHeaders]. They begin with those for [runopt.PlanNames].
+var planNames = func() (names []string) {
+	for _, option := range runopt.PlanNames {
+		names = append(names, HeaderOf(option))
 	}
-	return cmp.Or(
-		parseOption("X-Tandem-Retries", h.Retries, &spec.Retries, job.ParseRetries),
-		parseOption("X-Tandem-Retry-On", h.RetryOn, &spec.RetryOn, job.ParseRetryOn),
-		parseOption("X-Tandem-Retry-Delay", withUnit(h.RetryDelay), &spec.RetryDelay, job.ParseRetryDelay),
-		parseOption("X-Tandem-Deploy-Wait", withUnit(h.DeployWait), &spec.DeployWait, job.ParseDeployWait),
-	)
-}
+	return append(names, "X-Tandem-Unique", "X-Tandem-After", "X-Tandem-After-Count", "X-Tandem-After-Tree", "X-Tandem-Run")
+}()
 
-// parsePlan returns a spec that has only what h says, or nil if h says nothing. all are the headers of the request.
-func (h *PlanHeaders) parsePlan(all http.Header) (*job.Spec, error) {
-	if err := checkSingle(all, planNames); err != nil {
-		return nil, err
+// parsePlan sets the options that h has, and reports whether there are any. all are the headers of the request.
+func (h *PlanHeaders) parsePlan(all http.Header, o *runopt.Options) (hasPlan bool, err error) {
+	if err := cmp.Or(checkSingle(all, planNames...), checkSingle(all, "X-Tandem-After-Any")); err != nil {
+		return false, err
 	}
-	isAny, err := parseBool("X-Tandem-After-Any", h.AfterAny)
-	if err != nil || !isAny && *h == (PlanHeaders{AfterAny: h.AfterAny, Background: h.Background, Extras: h.Extras}) {
-		return nil, err
+	if o.AfterAny, err = parseBool("X-Tandem-After-Any", h.AfterAny); err != nil {
+		return false, err
 	}
 	if h.After+h.AfterCount != "" && h.AfterTree != "" {
-		return nil, web.Problemf(http.StatusBadRequest, "invalid", "a run waits for only one run, list, batch or tree").
+		return false, web.Problemf(http.StatusBadRequest, "invalid", "a run waits for only one run, list, batch or tree").
 			WithHint("leave out X-Tandem-After or X-Tandem-After-Tree")
 	}
-	spec := &job.Spec{AfterAny: isAny, AfterTree: h.AfterTree != ""}
-	if h.Expires != "" {
-		spec.ExpiresIn, spec.ExpiresAt, err = job.ParseExpires(withUnit(h.Expires))
-	}
-	for _, err := range []error{
-		inHeader("X-Tandem-Expires", h.Expires, err),
-		h.Parse(spec),
-		parseOption("X-Tandem-Delay", withUnit(h.Delay), &spec.Delay, job.ParseDelay),
-		parseOption("X-Tandem-At", h.At, &spec.At, job.ParseAt),
-		parseOption("X-Tandem-Unique", h.Unique, &spec.Unique, parsePercentEncoded),
-		parseOption("X-Tandem-Unique-While", h.UniqueWhile, &spec.UniqueWhile, job.ParseUniqueWhile),
-		inHeader("X-Tandem-After", h.After, h.parseAfter(spec)),
-		parseOption("X-Tandem-After-Tree", h.AfterTree, &spec.After, parseWholeID),
-	} {
-		if err != nil {
-			return nil, err
+	for i, option := range runopt.PlanNames {
+		if text := all.Get(planNames[i]); text != "" {
+			if err := o.Set(option, runopt.WithUnit(option, text)); err != nil {
+				return false, inHeader(planNames[i], text, err)
+			}
 		}
 	}
-	if err := spec.CheckPlan(); err != nil {
-		return nil, web.Problemf(http.StatusBadRequest, "invalid", "%v", err)
+	if o.Unique, err = url.PathUnescape(h.Unique); err != nil {
+		return false, inHeader("X-Tandem-Unique", h.Unique, errors.New(hintEncode))
 	}
-	return spec, nil
-}
-
-// parseOption reads the header of that name into field, unless text is empty.
-func parseOption[T any](name, text string, field *T, parse func(string) (T, error)) (err error) {
-	if text != "" {
-		*field, err = parse(text)
+	if err := h.parseAfter(o); err != nil {
+		return false, err
 	}
-	return inHeader(name, text, err)
+	hasHeader := slices.ContainsFunc(planNames, func(name string) bool { return all[name] != nil })
+	return hasHeader || o.AfterAny || h.ID != "", nil
 }
 
 // inHeader returns the problem for an error in the header of that name, or nil.
@@ -127,22 +95,6 @@ func inHeader(name, text string, err error) error {
 	return web.Problemf(http.StatusBadRequest, "invalid", "%s: %.40q: %.200v", name, text, err)
 }
 
-// withUnit returns the text of a duration with a unit. In a request, a number counts seconds.
-func withUnit(text string) string {
-	if _, err := strconv.ParseFloat(text, 64); err == nil {
-		return text + "s"
-	}
-	return text
-}
-
-func parsePercentEncoded(encoded string) (string, error) {
-	text, err := url.PathUnescape(encoded)
-	if err != nil {
-		return "", errors.New(hintEncode)
-	}
-	return text, nil
-}
-
 // parseWholeID reads an id that is not zero. Its last digits alone are not enough.
 func parseWholeID(text string) (id identity.UUID, err error) {
 	if id.UnmarshalText([]byte(text)) != nil || id == (identity.UUID{}) {
@@ -151,16 +103,17 @@ func parseWholeID(text string) (id identity.UUID, err error) {
 	return id, nil
 }
 
-// addPlanTo writes the result of [PlanHeaders.parsePlan] to the hash of a request, unless it has only defaults.
+// addPlanTo writes the options of [job.Spec.Plan] to the hash of a request, unless they are all unset.
 func addPlanTo(hash io.Writer, s *job.Spec) {
-	if s == nil || s.Plan() == nil {
+	p := s.Plan()
+	if p == nil {
 		return
 	}
 	// A write to a hash never fails.
 	_, _ = fmt.Fprintf(hash, "retries %d %d %d ", *cmp.Or(s.Retries, new(-1)), s.RetryOn, s.RetryDelay)
 	_, _ = fmt.Fprintf(hash, "times %d %d %d %d ", s.Delay, s.At.UnixMicro(), s.ExpiresIn, s.ExpiresAt.UnixMicro())
 	_, _ = fmt.Fprintf(hash, "unique %q after %v %t %t ", s.Unique, s.After, s.AfterTree, s.AfterAny)
-	if p := s.Plan(); p.HasExtras() {
+	if p.HasExtras() {
 		_, _ = fmt.Fprintf(hash, "extras %x ", queue.Marshal(p.Extras))
 	}
 }

@@ -9,37 +9,48 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
+
+// headersOf returns the headers of the request from which the framework would have filled h.
+func headersOf(h PlanHeaders) http.Header {
+	all := http.Header{}
+	for field, v := range reflect.ValueOf(h).Fields() {
+		if name := field.Tag.Get("header"); name != "" && !v.IsZero() {
+			all.Set(name, v.String())
+		}
+	}
+	return all
+}
 
 func TestPlan_eachHeaderQueuesAndChangesTheSpecAndTheHash(t *testing.T) {
 	t.Parallel()
 	id, noon := identity.New(), time.Date(2100, 1, 1, 12, 0, 0, 0, time.UTC)
 	hashes := map[string]bool{"": true}
-	for plan, want := range map[PlanHeaders]job.Spec{
-		{RetryHeaders: RetryHeaders{Retries: "0"}}:            {Retries: new(0)},
-		{RetryHeaders: RetryHeaders{RetryOn: "error"}}:        {RetryOn: queue.OnError},
-		{RetryHeaders: RetryHeaders{RequeueOnDrain: "true"}}:  {RequeueOnDrain: new(true)},
-		{RetryHeaders: RetryHeaders{RequeueOnDrain: "false"}}: {RequeueOnDrain: new(false)},
-		{Unique: "a%20b", UniqueWhile: "waiting"}:             {Unique: "a b", UniqueWhile: job.WhileWaiting},
-		{RetryHeaders: RetryHeaders{RetryDelay: "0.5"}}:       {RetryDelay: time.Second / 2},
-		{RetryHeaders: RetryHeaders{DeployWait: "10m"}}:       {DeployWait: 10 * time.Minute},
-		{RetryHeaders: RetryHeaders{DeployWait: "0"}}:         {DeployWait: -1},
-		{Delay: "60"}:                          {Delay: time.Minute},
-		{At: "2100-01-01T13:00:00+01:00"}:      {At: noon},
-		{Expires: "1m"}:                        {ExpiresIn: time.Minute},
-		{Expires: "2100-01-01T12:00:00Z"}:      {ExpiresAt: noon},
-		{Unique: "a%20b"}:                      {Unique: "a b"},
-		{After: id.String()}:                   {After: id},
-		{AfterTree: id.String()}:               {After: id, AfterTree: true},
-		{After: id.String(), AfterAny: "true"}: {After: id, AfterAny: true},
+	for plan, options := range map[PlanHeaders]runopt.Options{
+		{Retries: "0"}:                            {Retries: new(0)},
+		{RetryOn: "error"}:                        {RetryOn: runopt.OnError},
+		{RequeueOnDrain: "true"}:                  {RequeueOnDrain: new(true)},
+		{RequeueOnDrain: "false"}:                 {RequeueOnDrain: new(false)},
+		{Unique: "a%20b", UniqueWhile: "waiting"}: {Unique: "a b", UniqueWhile: runopt.WhileWaiting},
+		{RetryDelay: "0.5"}:                       {RetryDelay: time.Second / 2},
+		{DeployWait: "10m"}:                       {DeployWait: 10 * time.Minute},
+		{DeployWait: "0"}:                         {DeployWait: -1},
+		{Delay: "60"}:                             {Delay: time.Minute},
+		{At: "2100-01-01T13:00:00+01:00"}:         {At: noon},
+		{Expires: "1m"}:                           {ExpiresIn: time.Minute},
+		{Expires: "2100-01-01T12:00:00Z"}:         {ExpiresAt: noon},
+		{Unique: "a%20b"}:                         {Unique: "a b"},
+		{After: id.String()}:                      {After: id},
+		{AfterTree: id.String()}:                  {After: id, AfterTree: true},
+		{After: id.String(), AfterAny: "true"}:    {After: id, AfterAny: true},
 	} {
 		h := Headers{PlanHeaders: plan}
-		m, err := h.Mode(http.Header{}, true)
-		want.Unattended = runs.Forever
-		if err != nil || !m.Queue || !reflect.DeepEqual(m.Spec(), want) {
-			t.Errorf("%+v gives %+v, %v, want the queued run %+v", plan, m.Spec(), err, want)
+		m, err := h.Mode(headersOf(plan), true)
+		want := job.Spec{Options: options, Unattended: runs.Forever}
+		if err != nil || !m.Queue || !reflect.DeepEqual(m.Spec, want) || !want.NeedsQueue() {
+			t.Errorf("%+v gives %+v, %v, want the queued run %+v", plan, m.Spec, err, want)
 		}
 		var hash strings.Builder
 		m.AddTo(&hash)
@@ -47,5 +58,18 @@ func TestPlan_eachHeaderQueuesAndChangesTheSpecAndTheHash(t *testing.T) {
 			t.Errorf("%+v has the hash of another request", plan)
 		}
 		hashes[hash.String()] = true
+	}
+}
+
+func TestPlan_describesEachHeaderThatItReads(t *testing.T) {
+	t.Parallel()
+	described := map[string]bool{}
+	for field := range reflect.TypeFor[PlanHeaders]().Fields() {
+		described[field.Tag.Get("header")] = true
+	}
+	for _, name := range planNames {
+		if !described[name] {
+			t.Errorf("the description of the API lacks %s", name)
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -39,19 +40,13 @@ type Headers struct {
 
 // A Mode is what a request says about its run.
 type Mode struct {
-	Unattended time.Duration // Zero unless the work is a run.
-	Async      bool          // The client wants the id of the run, not its output.
-	Queue      bool
-	IsCall     bool // The queued run ends with its request.
-	Label      string
-	Batch      identity.UUID
-	Repeats    identity.UUID
-	Run        identity.UUID // The id that the client has chosen, or zero.
-	IsUsersID  bool          // Run is from the header, so it may be old, and a job may choose it.
-	LostAfter  time.Duration // See [job.Spec].
-	Order
+	job.Spec // Without the work itself. Unattended is zero unless that is a run.
 
-	plan *job.Spec // From [PlanHeaders.parsePlan].
+	Async     bool // The client wants the id of the run, not its output.
+	Queue     bool
+	IsCall    bool          // The queued run ends with its request.
+	Run       identity.UUID // The id that the client has chosen, or zero.
+	IsUsersID bool          // Run is from the header, so it may be old, and a job may choose it.
 }
 
 // callUnattended is how long the run of a call goes on if its gateway could not cancel it.
@@ -99,7 +94,7 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 		all.Del(web.HeaderPrefer) // With respond-async, wait limits the time to the answer (RFC 7240), not the run.
 	}
 	if m.Label, err = url.PathUnescape(h.Label); err == nil {
-		err = runs.CheckLabel(m.Label)
+		err = runopt.CheckLine("label", m.Label)
 	}
 	if err != nil {
 		return m, web.Problemf(http.StatusBadRequest, "invalid", "X-Tandem-Label: %v", err).WithHint(hintEncode)
@@ -113,24 +108,25 @@ func (h *Headers) Mode(all http.Header, isJSON bool) (m Mode, err error) {
 	if m.Run, err = h.parseRun(m.Unattended > 0); err != nil {
 		return m, err
 	}
-	if m.LostAfter, err = h.parseLostAfter(m.Unattended > 0); err != nil {
+	if err := h.parseLostAfter(&m); err != nil {
 		return m, err
 	}
-	return m, m.checkOrder()
+	return m, m.check()
 }
 
 // queueMode reads the headers that make work wait in the queue.
 func (h *Headers) queueMode(all http.Header) (m Mode, err error) {
-	if m.Order, err = h.parse(all); err != nil {
+	if err := h.parse(all, &m.Spec); err != nil {
 		return m, err
 	}
-	if m.plan, err = h.parsePlan(all); err != nil {
+	hasPlan, err := h.parsePlan(all, &m.Options)
+	if err != nil {
 		return m, err
 	}
 	if m.Queue, err = parseBool("X-Tandem-Queue", h.Queue); err != nil {
 		return m, err
 	}
-	isImplied := h.needsQueue() || m.plan != nil || h.Call
+	isImplied := h.needsQueue() || hasPlan || h.Call
 	if isImplied && !m.Queue && h.Queue != "" {
 		return m, web.Problemf(http.StatusBadRequest, "invalid", "only a queued run can have a priority, a group or a limit, or options such as retries and a delay").
 			WithHint("leave out X-Tandem-Queue: false")
@@ -141,49 +137,32 @@ func (h *Headers) queueMode(all http.Header) (m Mode, err error) {
 	return m, nil
 }
 
-// Spec returns a spec with all that m says.
-func (m *Mode) Spec() (spec job.Spec) {
-	if m.plan != nil {
-		spec = *m.plan
-	}
-	spec.Unattended = m.Unattended
-	spec.Label = m.Label
-	spec.Batch = m.Batch
-	spec.Repeats = m.Repeats
-	spec.LostAfter = m.LostAfter
-	m.Apply(&spec)
-	return spec
-}
-
-// QueueMode returns the mode of a request that queues spec, as far as [Mode.AddTo] reads it.
-func QueueMode(spec *job.Spec) Mode {
-	order := Order{Priority: spec.Priority, Group: spec.Group, Replace: spec.Replace, AtOnce: spec.AtOnce}
-	return Mode{Unattended: spec.Unattended, Queue: true, LostAfter: spec.LostAfter, Order: order, plan: spec}
-}
-
 // ParamLostAfter is the name of the query parameter [Headers.LostAfter]. It is no header, because gateways of release 0.4
 // would ignore that.
 const ParamLostAfter = "lost_after"
 
-// parseLostAfter returns the lease that h asks for, or zero. It refuses a lease for work that is no run.
-func (h *Headers) parseLostAfter(isRun bool) (time.Duration, error) {
+// parseLostAfter sets the lease that h asks for. It refuses a lease for work that is no run.
+func (h *Headers) parseLostAfter(m *Mode) error {
 	if h.LostAfter == "" {
-		return 0, nil
+		return nil
 	}
-	d, err := job.ParseLostAfter(withUnit(h.LostAfter))
-	if err != nil {
-		return 0, web.Problemf(http.StatusBadRequest, "invalid", "%s: %.40q: %v", ParamLostAfter, h.LostAfter, err)
+	if err := m.Set("lost-after", runopt.WithUnit("lost-after", h.LostAfter)); err != nil {
+		return inHeader(ParamLostAfter, h.LostAfter, err)
 	}
-	if !isRun {
-		return 0, web.Problemf(http.StatusBadRequest, "invalid", "only a run can have %s", ParamLostAfter).WithHint(hintRun)
+	if m.Unattended == 0 {
+		return web.Problemf(http.StatusBadRequest, "invalid", "only a run can have %s", ParamLostAfter).WithHint(hintRun)
 	}
-	return d, nil
+	return nil
 }
 
-// AddTo writes the options of m to the hash of a request. Like [Order.AddTo], it leaves out what is not set.
+// AddTo writes the options of m to the hash of a request. It leaves out what is not set, so that gateways of all releases
+// get the same hash for a request that they all take.
 func (m *Mode) AddTo(hash io.Writer) {
-	m.Order.AddTo(hash)
-	addPlanTo(hash, m.plan)
+	hasOrder := m.Priority != 0 || m.Group != "" || m.Replace
+	if hasOrder || m.AtOnce != 0 {
+		_, _ = fmt.Fprintf(hash, "order %d %q %t %d ", m.Priority, m.Group, m.Replace, m.AtOnce) // A write to a hash never fails.
+	}
+	addPlanTo(hash, &m.Spec)
 	if m.IsCall {
 		_, _ = io.WriteString(hash, "call ") // A write to a hash never fails.
 	}

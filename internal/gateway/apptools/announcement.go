@@ -19,7 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
-	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // Name is the name of the actors that announce tools.
@@ -48,23 +48,23 @@ type announcement struct {
 
 // A tool is what an announcement may say of a [mcptool.Tool]. It names no actor, and no command line.
 type tool struct {
-	Description string         `json:"description"`
-	Title       string         `json:"title,omitempty"`
-	Endpoint    string         `json:"endpoint"`
-	Input       map[string]any `json:"input,omitempty"`
-	Output      map[string]any `json:"output,omitempty"`
-	Returns     string         `json:"returns,omitempty"`
-	Timeout     time.Duration  `json:"timeout_ns,omitempty"`
-	Detach      bool           `json:"detach,omitempty"`
-	Priority    *int           `json:"priority,omitempty"`
-	Group       string         `json:"group,omitempty"`
-	Replace     bool           `json:"replace,omitempty"`
-	LostAfter   job.LostAfter  `json:"lost_after,omitempty"`
-	Allow       []string       `json:"allow,omitempty"`
-	ReadOnly    bool           `json:"read_only,omitempty"`
-	Destructive *bool          `json:"destructive,omitempty"`
-	Idempotent  bool           `json:"idempotent,omitempty"`
-	OpenWorld   *bool          `json:"open_world,omitempty"`
+	Description string           `json:"description"`
+	Title       string           `json:"title,omitempty"`
+	Endpoint    string           `json:"endpoint"`
+	Input       map[string]any   `json:"input,omitempty"`
+	Output      map[string]any   `json:"output,omitempty"`
+	Returns     string           `json:"returns,omitempty"`
+	Timeout     time.Duration    `json:"timeout_ns,omitempty"`
+	Detach      bool             `json:"detach,omitempty"`
+	Priority    *int             `json:"priority,omitempty"`
+	Group       string           `json:"group,omitempty"`
+	Replace     bool             `json:"replace,omitempty"`
+	LostAfter   runopt.LostAfter `json:"lost_after,omitempty"`
+	Allow       []string         `json:"allow,omitempty"`
+	ReadOnly    bool             `json:"read_only,omitempty"`
+	Destructive *bool            `json:"destructive,omitempty"`
+	Idempotent  bool             `json:"idempotent,omitempty"`
+	OpenWorld   *bool            `json:"open_world,omitempty"`
 }
 
 // Encode returns the announcement of the tools of a pool, which the owners in allow may use. It returns an error unless

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
-	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 func TestEncode_showsALeaseOnlyToGatewaysThatKnowIt(t *testing.T) {
 	t.Parallel()
-	const lease = job.LostAfter(time.Minute)
+	const lease = runopt.LostAfter(time.Minute)
 	text, err := Encode("app", nil, mcptool.Set{"f": {Actor: "app", Endpoint: "f", Description: "d", Detach: true, LostAfter: lease}})
 	if err != nil || !strings.Contains(string(text), `"tools":{},"leased_tools"`) {
 		t.Fatalf("Encode = %s, %v; want only leased tools", text, err)

@@ -49,36 +49,10 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 
 // runSpec returns the work of the request with its options. It checks those, because a gateway's errors name headers.
 func (t *try) runSpec() (spec job.Spec, err error) {
-	work, o := t.spec(), &t.Options
-	spec = job.Spec{
-		Endpoint: work.Endpoint, Arg: work.Arg, Program: work.Program, NoInput: true, Unattended: runs.Forever,
-		Retries: retriesOf(o), RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
-		Delay: o.Delay, At: o.At, ExpiresIn: o.ExpiresIn, Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
-		Unique: o.Unique, AfterTree: o.AfterTree, AfterAny: o.AfterAny,
-	}
-	spec.RequeueOnDrain = trueOrNil(o.RequeueOnDrain)
-	if o.UniqueWhile != "" {
-		if spec.UniqueWhile, err = job.ParseUniqueWhile(o.UniqueWhile); err != nil {
-			return spec, fmt.Errorf("UniqueWhile %.40q: %w", o.UniqueWhile, err)
-		}
-	}
-	if len(o.After) > 0 {
-		spec.SetAfter(o.After)
-	}
-	if o.RetryOn != "" {
-		if spec.RetryOn, err = job.ParseRetryOn(o.RetryOn); err != nil {
-			return spec, fmt.Errorf("RetryOn %.40q: %w", o.RetryOn, err)
-		}
-	}
-	return spec, runs.CheckSpec(&spec)
-}
-
-// retriesOf returns the retries of o as in [job.Spec], where nil leaves them to the endpoint.
-func retriesOf(o *runapi.Options) *int {
-	if o.Retries == 0 {
-		return nil
-	}
-	return new(max(0, o.Retries))
+	spec = t.spec()
+	spec.Unattended = runs.Forever
+	spec.Options, err = t.Options.Parse()
+	return spec, err
 }
 
 // find returns the state of the run. It first asks for a list, which has neither the argument nor the result.
@@ -241,12 +215,4 @@ func parseActor(text string) identity.ActorID {
 		id.Name, id.Node.Name = text[:i], text[i+1:]
 	}
 	return id
-}
-
-// trueOrNil returns nil for false, which leaves the option to the endpoint.
-func trueOrNil(option bool) *bool {
-	if !option {
-		return nil
-	}
-	return new(true)
 }

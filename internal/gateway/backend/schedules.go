@@ -1,11 +1,8 @@
 package backend
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"time"
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
@@ -71,21 +68,17 @@ func (t *try) putSchedule(ctx context.Context) (a runapi.Answer, err error) {
 
 // definition returns the schedule of the request, or an answer that refuses it.
 func (t *try) definition() (_ *schedules.Definition, a runapi.Answer) {
-	spec, o := t.spec(), &t.Options
+	spec := t.spec()
 	if size := len(queue.Marshal(spec)); size > schedules.MaxRequest {
 		a = runapi.Fail(runapi.TooLarge, "the argument of a schedule may have %d bytes, and this has %d: let the run load its data", schedules.MaxRequest, size)
 		a.Failure.Size, a.Failure.Limit = size, schedules.MaxRequest
 		return nil, a
 	}
-	d := &schedules.Definition{
-		Timing: queue.Timing(t.Timing), Actor: t.Actor, Endpoint: t.Endpoint, Arg: tagged.Escape(t.Arg),
-		Retries: retriesOf(o), RetryOn: o.RetryOn, RetryDelay: durationText(o.RetryDelay), Timeout: durationText(o.Timeout),
-		RequeueOnDrain: trueOrNil(o.RequeueOnDrain), Unique: o.Unique, Expires: durationText(o.ExpiresIn),
-		LostAfter: job.LostAfter(o.LostAfter).String(), Priority: o.Priority, Label: o.Label,
+	o, wrong := t.Options.Parse()
+	if wrong != nil {
+		return nil, runapi.Fail(runapi.Misuse, "RunOptions: %v", wrong)
 	}
-	if o.DeployWait != 0 {
-		d.DeployWait = max(0, o.DeployWait).String()
-	}
+	d := &schedules.Definition{Timing: queue.Timing(t.Timing), Actor: t.Actor, Endpoint: t.Endpoint, Arg: tagged.Escape(t.Arg), ScheduleOptions: o.ForSchedule()}
 	if spec.Program != nil && !setProgram(d, spec.Program) {
 		return nil, runapi.Fail(runapi.BadArgument, "the Command of a schedule must be UTF-8: encode other bytes as hex")
 	}
@@ -110,40 +103,7 @@ func setProgram(d *schedules.Definition, p *job.ExecArgs) (isValid bool) {
 	return isValid
 }
 
-// durationText returns the text of d, or "" if d is not set.
-func durationText(d time.Duration) string {
-	if d == 0 {
-		return ""
-	}
-	return d.String()
-}
-
 func plainSchedule(s *queue.ScheduleState) (runapi.Schedule, error) {
-	plain := runapi.Schedule{Name: s.Name, Timing: runapi.Timing(s.Timing), Paused: s.Paused, Next: s.Next, LastRun: s.LastRun}
-	from := s.Options
-	o := runapi.Options{RetryOn: from.RetryOn, Priority: from.Priority, Label: from.Label, Unique: from.Unique}
-	o.RequeueOnDrain = from.RequeueOnDrain != nil && *from.RequeueOnDrain
-	if from.Retries != nil {
-		o.Retries = cmp.Or(*from.Retries, -1)
-	}
-	err := cmp.Or(
-		readDuration(&o.RetryDelay, "RetryDelay", from.RetryDelay, time.ParseDuration),
-		readDuration(&o.DeployWait, "DeployWait", from.DeployWait, job.ParseDeployWait),
-		readDuration(&o.ExpiresIn, "ExpiresIn", from.Expires, time.ParseDuration),
-		readDuration(&o.Timeout, "Timeout", from.Timeout, time.ParseDuration),
-		readDuration(&o.LostAfter, "LostAfter", from.LostAfter, job.ParseLostAfter),
-	)
-	plain.Options = o
-	return plain, err
-}
-
-// readDuration sets an option from its text, unless that is empty.
-func readDuration(option *time.Duration, name, text string, parse func(string) (time.Duration, error)) (err error) {
-	if text == "" {
-		return nil
-	}
-	if *option, err = parse(text); err != nil {
-		return fmt.Errorf("%s %.40q: %w", name, text, err)
-	}
-	return nil
+	o, err := s.Options.Parse()
+	return runapi.Schedule{Name: s.Name, Timing: runapi.Timing(s.Timing), Options: o.Plain(), Paused: s.Paused, Next: s.Next, LastRun: s.LastRun}, err
 }

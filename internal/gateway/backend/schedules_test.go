@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 func TestPlainSchedule_reportsADurationThatItCannotRead(t *testing.T) {
 	t.Parallel()
-	for want, o := range map[string]queue.ScheduleOptions{
+	for want, o := range map[string]runopt.ScheduleOptions{
 		"<nil>": {}, "RetryDelay": {RetryDelay: "soon"}, "Timeout": {Timeout: "soon"}, "LostAfter": {LostAfter: "soon"},
 	} {
 		if _, err := plainSchedule(&queue.ScheduleState{Options: o}); !strings.HasPrefix(fmt.Sprint(err), want) {

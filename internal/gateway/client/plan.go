@@ -7,13 +7,13 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -28,34 +28,25 @@ func (c *Client) QueueAs(ctx context.Context, actor string, id identity.UUID, sp
 
 // addPlan adds the options of [job.Spec.Plan] to r.
 func (r *request) addPlan(spec *job.Spec) {
-	set := func(name, text string, isSet bool) {
-		if isSet {
-			r.header.Set(name, text)
-		}
-	}
 	if spec.Plan().HasExtras() {
 		r.query.Set(api.ParamExtras, "true")
 	}
-	if spec.Retries != nil {
-		r.header.Set("X-Tandem-Retries", strconv.Itoa(*spec.Retries))
+	for _, name := range runopt.PlanNames {
+		if text := spec.Text(name); text != "" {
+			r.header.Set(api.HeaderOf(name), text)
+		}
 	}
-	if spec.RequeueOnDrain != nil {
-		r.header.Set("X-Tandem-Requeue-On-Drain", strconv.FormatBool(*spec.RequeueOnDrain))
+	if spec.Unique != "" {
+		r.header.Set("X-Tandem-Unique", url.PathEscape(spec.Unique))
 	}
-	set("X-Tandem-Retry-On", spec.RetryOn.String(), spec.RetryOn != 0)
-	set("X-Tandem-Retry-Delay", seconds(spec.RetryDelay.Seconds()), spec.RetryDelay != 0)
-	set("X-Tandem-Deploy-Wait", max(0, spec.DeployWait).String(), spec.DeployWait != 0)
-	set("X-Tandem-Delay", seconds(spec.Delay.Seconds()), spec.Delay != 0)
-	set("X-Tandem-At", spec.At.Format(time.RFC3339Nano), !spec.At.IsZero())
-	set("X-Tandem-Expires", seconds(spec.ExpiresIn.Seconds()), spec.ExpiresIn != 0)
-	set("X-Tandem-Expires", spec.ExpiresAt.Format(time.RFC3339Nano), !spec.ExpiresAt.IsZero())
-	set("X-Tandem-Unique", url.PathEscape(spec.Unique), spec.Unique != "")
-	set("X-Tandem-Unique-While", spec.UniqueWhile, spec.UniqueWhile != "")
-	if spec.After != (identity.UUID{}) && !spec.AfterTree {
+	if spec.AfterTree {
+		r.header.Set("X-Tandem-After-Tree", spec.After.String())
+	} else if spec.After != (identity.UUID{}) {
 		r.addAfter(spec)
 	}
-	set("X-Tandem-After-Tree", spec.After.String(), spec.AfterTree)
-	set("X-Tandem-After-Any", "true", spec.AfterAny)
+	if spec.AfterAny {
+		r.header.Set("X-Tandem-After-Any", "true")
+	}
 }
 
 // maxHeaderIDs is how many ids fit into a header that proxies accept.

@@ -169,7 +169,7 @@ func (c *Client) work(actor string, spec job.Spec) request {
 		set("X-Tandem-Kill", "true")
 	}
 	if spec.LostAfter != 0 {
-		r.query.Set(api.ParamLostAfter, job.LostAfter(spec.LostAfter).String())
+		r.query.Set(api.ParamLostAfter, spec.Text("lost-after"))
 	}
 	if spec.NoInput && spec.Program == nil && spec.Unattended > 0 {
 		set("X-Tandem-No-Input", "true")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // IsQueued reports whether a call of t queues its run, and does not wait for a worker.
@@ -16,7 +16,7 @@ func (t Tool) IsQueued() bool { return t.Priority != nil || t.Group != "" }
 
 // order returns the priority, the group and the lease of t as a Spec. The group still has its placeholders.
 func (t Tool) order() job.Spec {
-	spec := job.Spec{Group: string(t.Group), Replace: t.Replace, LostAfter: time.Duration(t.LostAfter)}
+	spec := job.Spec{Options: runopt.Options{Group: string(t.Group), Replace: t.Replace, LostAfter: time.Duration(t.LostAfter)}}
 	if t.Priority != nil {
 		spec.Priority = *t.Priority
 	}
@@ -25,7 +25,7 @@ func (t Tool) order() job.Spec {
 
 // checkOrder returns the first mistake in the priority, the group and the lease of t.
 func (t Tool) checkOrder() error {
-	if err := runs.CheckOrder(new(t.order())); err != nil {
+	if err := new(t.order()).Check(); err != nil {
 		return fmt.Errorf("priority, group, replace: %w", err)
 	}
 	if t.LostAfter != 0 && !t.Detach {
@@ -61,5 +61,5 @@ func (p *Prepared) Order(arguments json.RawMessage) (job.Spec, error) {
 		}
 	}
 	spec.Group = p.Group.fill(values)
-	return spec, runs.CheckOrder(&spec)
+	return spec, spec.Check()
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/lazy"
-	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // A Set holds the tools that a gateway offers, by name.
@@ -76,7 +76,7 @@ type Tool struct {
 	Replace bool `yaml:"replace"`
 	// LostAfter is the lease of the run of a call, like 5m or never, and needs [Tool.Detach]. Default: that of its
 	// function or machine.
-	LostAfter job.LostAfter `yaml:"lost_after"`
+	LostAfter runopt.LostAfter `yaml:"lost_after"`
 	// Allow lists the names of the tokens that see the tool and may call it. Default: all.
 	Allow []string `yaml:"allow" sep:","`
 

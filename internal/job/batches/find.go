@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -93,7 +94,7 @@ func (f Finder) Find(ctx context.Context, ref Ref) (Selection, error) {
 			return s, err
 		}
 	}
-	switch err := runs.CheckLabel(ref.Text); {
+	switch err := runopt.CheckLine("label", ref.Text); {
 	case ref.Kind == KindID:
 		return Selection{}, errorf(ErrInvalid, "%.64q is not an id", ref.Text)
 	case err != nil:

@@ -18,7 +18,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/bytesize"
-	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/lend"
@@ -27,6 +26,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // The protocols that a pool speaks with its program.
@@ -96,7 +96,7 @@ type Config struct {
 	// LostAfter gives the runs of the pool a lease, of at least 10s: a run is killed and lost when no registrar has
 	// confirmed its machine for that long. With `never`, they have none. A run or a function can override it. Default:
 	// that of the machine, or else 15m for a run that is in a group or is retried when lost.
-	LostAfter jobs.LostAfter `yaml:"lost_after"`
+	LostAfter runopt.LostAfter `yaml:"lost_after"`
 	// Prefetch lets the node take short queued runs before workers are free. If the machine never returns, they are
 	// lost like those that had begun. A function can override it. Default: false.
 	Prefetch *bool `yaml:"prefetch"`
@@ -333,7 +333,7 @@ func (c Config) checkVariables(wrong func(format string, args ...any)) {
 // checkLifetime reports the mistakes in the settings that say how many jobs a worker runs at once, and how long it
 // stays. It calls wrong for each.
 func (c Config) checkLifetime(wrong func(format string, args ...any)) {
-	if err := jobs.CheckLostAfter(time.Duration(c.LostAfter)); err != nil {
+	if err := runopt.CheckLostAfter(time.Duration(c.LostAfter)); err != nil {
 		wrong("lost_after: %w", err)
 	}
 	if c.Concurrency < 0 || c.Concurrency > maxConcurrency {

@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -286,9 +287,9 @@ func TestRunPolicy_functionOverridesPool(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := settings(t)
-			cfg.LostAfter = jobs.LostAfter(time.Minute)
+			cfg.LostAfter = runopt.LostAfter(time.Minute)
 			s := open(t, cfg)
-			for endpoint, want := range map[string]time.Duration{"pid": time.Hour, "panic": jobs.NeverLost, "double": time.Minute} {
+			for endpoint, want := range map[string]time.Duration{"pid": time.Hour, "panic": runopt.NeverLost, "double": time.Minute} {
 				if got := s.pool.RunPolicy(endpoint); got.LostAfter != want || !got.IsEnforced {
 					t.Errorf("RunPolicy(%q) = %+v, want %v enforced", endpoint, got, want)
 				}

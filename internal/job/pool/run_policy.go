@@ -2,15 +2,17 @@ package pool
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/duration"
-	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -19,14 +21,8 @@ type RunPolicy struct {
 	IsEnforced bool          // A shim enforces [Deadlines], so they also hold while this process is frozen.
 	Grace      time.Duration // How long a canceled job may take to end.
 	LostAfter  time.Duration // That of the function, or else of the pool. Zero is unset, and negative is never.
-	Prefetch   *bool         // That of the function, or else of the pool.
 
-	// These are the [worker.Defaults] of the function. Zero is unset.
-	Retries             int
-	RetryOn             jobs.RetryOn
-	RetryDelay, Timeout time.Duration
-	RequeueOnDrain      bool
-	DeployWait          time.Duration
+	runopt.Policy // Its Prefetch is that of the function, or else of the pool.
 }
 
 // RunPolicy returns what the function behind endpoint declares for its runs, completed by what the pool knows: whether
@@ -63,10 +59,12 @@ func declaredPolicies(hello *worker.Frame) (all map[string]RunPolicy, err error)
 		if err = checkDeclared(hello, "lost_after", name); err != nil {
 			return nil, err
 		}
-		policy := all[name]
-		if policy.LostAfter, err = jobs.ParseLostAfter(lease); err != nil {
+		var o runopt.Options
+		if err = o.Set("lost-after", lease); err != nil {
 			return nil, fmt.Errorf("its endpoint %q has the lost_after %.100q: %w", name, lease, err)
 		}
+		policy := all[name]
+		policy.LostAfter = o.LostAfter
 		all[name] = policy
 	}
 	return all, nil
@@ -83,32 +81,14 @@ func checkDeclared(hello *worker.Frame, what, endpoint string) error {
 
 // parseDefaults checks and parses the retry and timeout settings that a function declares for its runs. An empty string
 // leaves its setting unset.
-func parseDefaults(d worker.Defaults) (policy RunPolicy, err error) {
-	policy.Retries, policy.RequeueOnDrain = d.Retries, d.RequeueOnDrain
+func parseDefaults(d worker.Defaults) (RunPolicy, error) {
+	o := runopt.Options{RequeueOnDrain: &d.RequeueOnDrain}
+	err := o.SetAll("retries", strconv.Itoa(d.Retries), "retry-on", d.RetryOn, "retry-delay", d.RetryDelay, "deploy-wait", d.DeployWait, "timeout", d.Timeout)
+	if wrong, ok := errors.AsType[*runopt.Error](err); ok {
+		return RunPolicy{}, fmt.Errorf("%s %.100q: %w", strings.ReplaceAll(wrong.Name, "-", "_"), wrong.Text, wrong.Err)
+	}
+	policy := RunPolicy{Policy: o.Policy()}
 	policy.Prefetch = d.Prefetch
-	if err = jobs.CheckRetries(d.Retries); err != nil {
-		return policy, fmt.Errorf("retries %d: %w", d.Retries, err)
-	}
-	if d.RetryOn != "" {
-		if policy.RetryOn, err = jobs.ParseRetryOn(d.RetryOn); err != nil {
-			return policy, fmt.Errorf("retry_on %.100q: %w", d.RetryOn, err)
-		}
-	}
-	if d.RetryDelay != "" {
-		if policy.RetryDelay, err = jobs.ParseRetryDelay(d.RetryDelay); err != nil {
-			return policy, fmt.Errorf("retry_delay %.100q: %w", d.RetryDelay, err)
-		}
-	}
-	if d.DeployWait != "" {
-		if policy.DeployWait, err = jobs.ParseDeployWait(d.DeployWait); err != nil {
-			return policy, fmt.Errorf("deploy_wait %.100q: %w", d.DeployWait, err)
-		}
-	}
-	if d.Timeout != "" {
-		if policy.Timeout, err = duration.Parse(d.Timeout); err != nil || policy.Timeout <= 0 {
-			return policy, fmt.Errorf("timeout %.100q: want a duration above 0s, such as 10m", d.Timeout)
-		}
-	}
 	return policy, nil
 }
 
@@ -119,11 +99,11 @@ const maxSchedules = 256
 func ReadSchedule(s worker.Schedule) (read queue.PoolSchedule, err error) {
 	read = queue.PoolSchedule{Timing: queue.Timing{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap}, Unique: s.Unique}
 	if s.Expires != "" {
-		if read.ExpiresIn, err = jobs.ParseRetryDelay(s.Expires); err != nil { // The two have the same range.
+		if read.ExpiresIn, err = runopt.ParsePause(s.Expires); err != nil {
 			return read, fmt.Errorf("expires %.100q: %w", s.Expires, err)
 		}
 	}
-	return read, cmp.Or(cron.CheckLenient(s.Cron, s.Timezone, s.Overlap), jobs.CheckUniqueTicks(s.Unique, s.Overlap))
+	return read, cmp.Or(cron.CheckLenient(s.Cron, s.Timezone, s.Overlap), runopt.CheckUniqueTicks(s.Unique, s.Overlap))
 }
 
 // checkSchedules checks the cron schedules in a worker's first frame. Each must be valid, and be the only one of a

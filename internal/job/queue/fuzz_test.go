@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -52,7 +53,7 @@ func FuzzRequest_survivesItsEncoding(f *testing.F) {
 	add := queue.Add{Record: journal.RunRecord{Run: fuzzRun}, Waiting: queue.Waiting{
 		Request: []byte("request"), Limits: &queue.Limits{Timeout: time.Hour}, Plan: &queue.Plan{Retries: new(0), At: fuzzTime},
 	}}
-	want := queue.Want{Workers: 2, Defaults: map[string]queue.Policy{"job": {Retries: 1}}}
+	want := queue.Want{Workers: 2, Defaults: map[string]runopt.Policy{"job": {Retries: 1}}}
 	for _, r := range []request050{
 		{Sent: fuzzTime, Start: &add},
 		{Upload: &queue.Part{ID: fuzzID, Data: []byte("part")}},
@@ -111,19 +112,6 @@ func FuzzAnswer_isNoSuccessIfRefusedOrUnreadable(f *testing.F) {
 			t.Error(err)
 		case got.Status != nil:
 			queue.DescribeSilent(got.Status.Silent, fuzzTime, strings.TrimSpace)
-		}
-	})
-}
-
-func FuzzParseRetryOn(f *testing.F) {
-	f.Add("lost, error,timeout,drained")
-	f.Fuzz(func(t *testing.T, text string) {
-		on, err := queue.ParseRetryOn(text)
-		if err != nil {
-			return
-		}
-		if again, err := queue.ParseRetryOn(on.String()); err != nil || again != on {
-			t.Errorf("%q comes back as %v, %v; want %v", text, again, err, on)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // A client may choose any UUID for a run, so an id need not tell when its run was queued. The dispatcher gives such a run
@@ -31,7 +32,7 @@ func ParseID(text string) (id identity.UUID, err error) {
 // with such an id could take the place of another owner's attempt, list or saved output.
 func isReserved(id identity.UUID) bool {
 	zeros := bytes.Count(id[:], []byte{0})
-	if zeros == len(id) || bytes.Count(id[:], []byte{0xff}) == len(id) || IsList(id) {
+	if zeros == len(id) || bytes.Count(id[:], []byte{0xff}) == len(id) || runopt.IsList(id) {
 		return true
 	}
 	// A derived id has six zero bytes and ten bytes of a hash. Only one in 20 million has four more zeros, as all numbers

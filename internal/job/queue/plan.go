@@ -4,17 +4,14 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
-
-// MaxDelay is how far ahead a run may be due.
-// Limit (runs): Longest `--delay`, `--at` or `--retry-delay`: {}. A longer one is refused.
-const MaxDelay = 3660 * 24 * time.Hour
 
 // A Plan says when a run begins, and when it is tried again. Its record has the fields Unique and After.
 type Plan struct {
-	Retries    *int          `cbor:"1,keyasint,omitempty"` // If nil, its function decides.
-	RetryOn    RetryOn       `cbor:"2,keyasint,omitempty"`
-	RetryDelay time.Duration `cbor:"3,keyasint,omitempty"`
+	Retries    *int           `cbor:"1,keyasint,omitempty"` // If nil, its function decides.
+	RetryOn    runopt.RetryOn `cbor:"2,keyasint,omitempty"`
+	RetryDelay time.Duration  `cbor:"3,keyasint,omitempty"`
 
 	// Durations count from when the dispatcher accepts the run.
 
@@ -27,6 +24,38 @@ type Plan struct {
 	AfterAny  bool `cbor:"9,keyasint,omitempty"` // It begins however After has ended.
 
 	Extras Extras `cbor:"20,keyasint,omitzero"`
+}
+
+// PlanOf returns what the queue needs of o, or nil if o has none of that.
+func PlanOf(o *runopt.Options) *Plan {
+	// == also compares the zones of times. In UTC, every zero time equals that of the empty plan.
+	p := Plan{
+		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Delay: o.Delay, At: o.At.UTC(),
+		ExpiresIn: o.ExpiresIn, ExpiresAt: o.ExpiresAt.UTC(), AfterTree: o.AfterTree, AfterAny: o.AfterAny,
+	}
+	p.Extras.DeployWait = max(-1, o.DeployWait)
+	p.Extras.UniqueWhileWaiting = o.UniqueWhile == runopt.WhileWaiting
+	if on := o.RequeueOnDrain; on != nil {
+		p.Extras.RequeueOnDrain, p.Extras.NoRequeueOnDrain = *on, !*on
+	}
+	p.Extras.IsAfterList = runopt.IsList(o.After)
+	// Unique and After are stored with the run instead, but count as options, so they yield an empty plan.
+	if p == (Plan{}) && o.Unique == "" && o.After == (identity.UUID{}) {
+		return nil
+	}
+	return new(p)
+}
+
+// Options returns those of p that also apply to a retry, or to each run of a schedule. p may be nil.
+func (p *Plan) Options() (o runopt.Options) {
+	if p == nil {
+		return o
+	}
+	o = runopt.Options{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.Extras.DeployWait, ExpiresIn: p.ExpiresIn}
+	if x := &p.Extras; x.RequeueOnDrain || x.NoRequeueOnDrain {
+		o.RequeueOnDrain = new(x.RequeueOnDrain)
+	}
+	return o
 }
 
 // An Outcome says how a run, a batch or a tree has ended. Unless all runs have succeeded, it describes one that has

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -255,7 +256,7 @@ type Want struct {
 	// Plans must be true, or a dispatcher of release 0.5.0 withholds the runs that have a [Plan]. Later ones ignore it.
 	Plans bool `cbor:"9,keyasint,omitempty"`
 	// Defaults has the policies that the functions among Endpoints declare.
-	Defaults map[string]Policy `cbor:"10,keyasint,omitempty"`
+	Defaults map[string]runopt.Policy `cbor:"10,keyasint,omitempty"`
 	// IsFull says that a limit of the node allows no further run of the subqueue. The node repeats it while that holds.
 	IsFull bool `cbor:"11,keyasint,omitempty"`
 	// IsCordoned says that the cause of IsFull is the cordon of the machine.

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -127,7 +128,7 @@ type ScheduleState struct {
 	Reason    string        `json:"reason,omitempty" cbor:"15,keyasint,omitempty" doc:"Who has paused it, why it cannot queue a run now, or a warning about its expression."`
 	Failures  int           `json:"failures,omitempty" cbor:"16,keyasint,omitempty" doc:"How many of its runs have failed, timed out or been lost since the last one that succeeded."`
 
-	Options ScheduleOptions `json:"options,omitzero" cbor:"30,keyasint,omitzero" doc:"What it sets for its runs."`
+	Options runopt.ScheduleOptions `json:"options,omitzero" cbor:"30,keyasint,omitzero" doc:"What it sets for its runs."`
 }
 
 // KeepsFailing reports whether the schedule needs attention: it is not paused, and two runs in a row have failed. A higher
@@ -150,4 +151,18 @@ type SuspectSchedule struct {
 type FailingSchedules struct {
 	Count int             `cbor:"1,keyasint,omitempty"`
 	Named []ScheduleState `cbor:"2,keyasint,omitempty"` // The first ones by owner and name, with only these and Failures.
+}
+
+// Options returns those of the runs of s.
+func (s *Schedule) Options() runopt.ScheduleOptions {
+	run, waiting := &s.Template.Record.Run, &s.Template.Waiting
+	o := waiting.Plan.Options()
+	o.Priority, o.Label, o.Unique = run.Priority, run.Label, run.Unique
+	if limits := waiting.Limits; limits != nil {
+		o.LostAfter = limits.LostAfter
+		if !limits.IsDefault {
+			o.Timeout = limits.Timeout
+		}
+	}
+	return o.ForSchedule()
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -140,7 +141,7 @@ func (r AfterReader) members(ctx context.Context) (ids []identity.UUID, err erro
 // locate returns the work. For a retry, it finds out whether that is a batch, and which run has taken its place.
 func (r AfterReader) locate(ctx context.Context) (*attempt.Awaited, error) {
 	a := *r.Awaited
-	if !a.IsRetry || queue.IsList(a.ID) {
+	if !a.IsRetry || runopt.IsList(a.ID) {
 		return &a, nil
 	}
 	record, err := r.record(ctx, a.ID)
@@ -360,12 +361,12 @@ func outlast(ctx context.Context, try func() error) error {
 
 // membersOf returns the runs in a list of c.Me. Any other id stands for itself.
 func (c Client) membersOf(ctx context.Context, id identity.UUID) ([]identity.UUID, error) {
-	if !queue.IsList(id) {
+	if !runopt.IsList(id) {
 		return []identity.UUID{id}, nil
 	}
 	record, err := c.recordAt(ctx, queue.ListRecordID(id, c.Me), journal.Run{})
 	members := queue.SplitIDs(record.Result)
-	if err == nil && queue.ListID(members) != id {
+	if err == nil && runopt.ListID(members) != id {
 		return nil, fmt.Errorf("%w: the list of those runs is missing", ErrDropped)
 	}
 	return members, err

@@ -9,13 +9,14 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 func FuzzRecord_isRepeatedShownAndHidden(f *testing.F) {
 	details := Details{Stack: "stack", Exit: &storedExit{Status: 1}, Log: &RecordedLog{Frames: 1, Data: AppendFrame(nil, Stdout, []byte("text"))}}
 	for _, spec := range []*job.Spec{
-		{Arg: []byte(`{"n":1}`), Timeout: time.Hour, Retries: new(2)},
+		{Arg: []byte(`{"n":1}`), Options: runopt.Options{Timeout: time.Hour, Retries: new(2)}},
 		{Program: &job.ExecArgs{Args: [][]byte{{0xff}}, Env: map[string]string{"A": "b"}}},
 	} {
 		f.Add(argumentsOf(spec), optionsOf(spec), details.Encode())

@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -68,60 +66,9 @@ func ParseUnattended(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// maxLabel is how many bytes a label or a group may have.
-//
-// Limit (runs): Label or group of a run: {bytes}. The run is refused.
-const maxLabel = 255
-
-// CheckLabel returns an error if text cannot be a [job.Spec.Label].
-func CheckLabel(text string) error { return checkText("label", text) }
-
-// CheckGroup returns an error if text cannot be a [job.Spec.Group].
-func CheckGroup(text string) error { return checkText("group", text) }
-
-// checkText returns an error if text cannot be a label or a group. what says which.
-func checkText(what, text string) error {
-	switch {
-	case len(text) > maxLabel:
-		return fmt.Errorf("a %s may have %d bytes, and this one has %d", what, maxLabel, len(text))
-	case !utf8.ValidString(text):
-		return fmt.Errorf("a %s must be UTF-8", what)
-	case strings.ContainsFunc(text, unicode.IsControl):
-		return fmt.Errorf("a %s must be one line, without control characters", what)
-	}
-	return nil
-}
-
-// MaxPriority is the highest [job.Spec.Priority]. The lowest is its negative.
-const MaxPriority = 1_000_000
-
-// CheckOrder returns an error unless the priority, the group and the limit of the batch of s are valid. That limit,
-// AtOnce, is how many runs of the batch may work at once; zero means any number.
-func CheckOrder(s *job.Spec) error {
-	switch {
-	case s.Priority < -MaxPriority || s.Priority > MaxPriority:
-		return fmt.Errorf("a priority must be from %d to %d, and this one is %d", -MaxPriority, MaxPriority, s.Priority)
-	case s.Replace && s.Group == "":
-		return errors.New("a run can replace only the runs of its group, and this one has no group")
-	case s.AtOnce < 0:
-		return fmt.Errorf("the limit of a batch cannot be negative, and this one is %d", s.AtOnce)
-	case s.AtOnce > 0 && s.Batch == identity.UUID{}:
-		return errors.New("a limit applies to the runs of a batch, and this run has no batch")
-	}
-	return CheckGroup(s.Group)
-}
-
-// CheckSpec returns an error that matches [cluster.ErrMisuse] if s is not valid for a run. It checks the label, the
-// options for order, timing and retries, the lease, and that no files are to be fetched. Only one fault is reported.
+// CheckSpec returns an error that matches [cluster.ErrMisuse] if s is not valid for a run.
 func CheckSpec(s *job.Spec) error {
-	err := cmp.Or(CheckLabel(s.Label), CheckOrder(s), s.CheckPlan())
-	if wrong := job.CheckLostAfter(s.LostAfter); wrong != nil {
-		err = fmt.Errorf("a lease of %v: %w", s.LostAfter, wrong)
-	}
-	if s.Program != nil && len(s.Program.Fetch) > 0 {
-		err = errors.New("a run cannot fetch files, because nobody may be there to take them")
-	}
-	if err != nil {
+	if err := s.CheckRun(); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrMisuse, err)
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -68,7 +69,7 @@ func (c Client) CheckReach(ctx context.Context, q journal.RunQuery) error {
 // CheckReachOfID returns [queue.ErrOutOfReach] if the run or the batch with that id is beyond the reach of ctx. Descendants
 // count with withTree, and for a job that is no run, since that has no record.
 func (c Client) CheckReachOfID(ctx context.Context, id identity.UUID, withTree bool) error {
-	if queue.IsList(id) { // Its id does not tell its members.
+	if runopt.IsList(id) { // Its id does not tell its members.
 		return queue.ErrOutOfReach
 	}
 	asRun, err := c.countReached(ctx, journal.RunQuery{ID: id.String()})

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -22,27 +23,17 @@ import (
 
 // options is the content of [journal.RunRecord.Options]: all of a [job.Spec] that the rest of the record lacks.
 type options struct {
+	runopt.Options
 	Unattended time.Duration `json:"unattended,omitempty"`
-	Timeout    time.Duration `json:"timeout,omitempty"`
 	Kill       bool          `json:"kill,omitempty"`
 	AtOnce     int           `json:"at_once,omitempty"`
-	LostAfter  time.Duration `json:"lost_after,omitempty"`
 	// NoInput says that the input has ended before it had any data. HadInput says that it had some.
 	// [journal.RunRecord.HideStdin] changes both.
 	NoInput  bool `json:"no_input,omitempty"`
 	HadInput bool `json:"had_input,omitempty"`
 
-	Retries    *int          `json:"retries,omitempty"`
-	RetryOn    job.RetryOn   `json:"retry_on,omitempty"`
-	RetryDelay time.Duration `json:"retry_delay,omitempty"`
-	DeployWait time.Duration `json:"deploy_wait,omitempty"`
-	AfterTree  bool          `json:"after_tree,omitempty"`
-	AfterAny   bool          `json:"after_any,omitempty"`
-	Inputs     job.Inputs    `json:"inputs,omitzero"`
-
-	HideResults    bool   `json:"hide_results,omitempty"`
-	UniqueWhile    string `json:"unique_while,omitempty"`
-	RequeueOnDrain *bool  `json:"requeue_on_drain,omitempty"`
+	Inputs      job.Inputs `json:"inputs,omitzero"`
+	HideResults bool       `json:"hide_results,omitempty"`
 
 	IsProgram bool     `json:"program,omitempty"`
 	Merge     bool     `json:"merge,omitempty"`
@@ -60,9 +51,8 @@ const maxOptions = 4 << 10
 // are too large, and the run then cannot be repeated.
 func optionsOf(s *job.Spec) []byte {
 	o := options{
-		Unattended: s.Unattended, Timeout: s.Timeout, Kill: s.Kill, AtOnce: s.AtOnce, LostAfter: s.LostAfter, NoInput: s.NoInput,
-		Retries: s.Retries, RetryOn: s.RetryOn, RetryDelay: s.RetryDelay, DeployWait: s.DeployWait, AfterTree: s.AfterTree, AfterAny: s.AfterAny,
-		UniqueWhile: s.UniqueWhile, RequeueOnDrain: s.RequeueOnDrain, Inputs: s.Inputs, HideResults: s.HideResults,
+		Options: s.Options, Unattended: s.Unattended, Kill: s.Kill, AtOnce: s.AtOnce, NoInput: s.NoInput,
+		Inputs: s.Inputs, HideResults: s.HideResults,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -123,17 +113,18 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		return job.Spec{}, &NotKeptError{why}
 	}
 	spec := job.Spec{
-		Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Timeout: o.Timeout, Kill: o.Kill, LostAfter: o.LostAfter,
-		Label: run.Label, Batch: run.Batch, Repeats: run.ID, Priority: run.Priority, Group: run.Group, AtOnce: o.AtOnce,
-		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Unique: run.Unique, Parent: run.Parent, Ancestors: run.Ancestors,
-		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain, Inputs: o.Inputs, HideResults: o.HideResults,
+		Options: o.Options, Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Kill: o.Kill,
+		Batch: run.Batch, AtOnce: o.AtOnce, Repeats: run.ID, Parent: run.Parent, Ancestors: run.Ancestors,
+		Inputs: o.Inputs, HideResults: o.HideResults,
 	}
+	spec.Label, spec.Unique = run.Label, run.Unique
+	spec.Priority, spec.Group = run.Priority, run.Group
 	// After is the work that the original waited for. The new run normally only reads its results. But a job with AfterAny
 	// starts whether that work succeeded or failed, and expects to be told which, so it keeps the dependency.
 	if o.AfterAny {
 		spec.After = run.After
-		spec.AfterTree, spec.AfterAny = o.AfterTree, true
 	} else if run.After != (identity.UUID{}) {
+		spec.AfterTree = false
 		spec.Inputs = job.Inputs{ID: run.After, IsTree: o.AfterTree, HasSucceeded: !run.Begun.IsZero() || run.Attempts != nil}
 	}
 	if !o.IsProgram {

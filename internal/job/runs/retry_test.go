@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -28,12 +29,12 @@ func TestSpecOf_givesTheSameRequest(t *testing.T) {
 	}
 	env := map[string]string{"KEY": "hunter2", "EMPTY": ""}
 	for _, want := range []job.Spec{
-		{Endpoint: "resize", Arg: []byte(`{"w": 1e400}`), Unattended: Forever, LostAfter: job.NeverLost},
-		{Endpoint: "ocr", Retries: new(0), RetryOn: 3, RetryDelay: time.Minute, Unique: "page 1"},
-		{Endpoint: "index", Unique: "all", UniqueWhile: job.WhileWaiting, DeployWait: time.Minute, RequeueOnDrain: new(true)},
-		{Endpoint: "sum", After: identity.New(), AfterTree: true, AfterAny: true, DeployWait: -1, RequeueOnDrain: new(false)},
+		{Endpoint: "resize", Arg: []byte(`{"w": 1e400}`), Unattended: Forever, Options: runopt.Options{LostAfter: runopt.NeverLost}},
+		{Endpoint: "ocr", Options: runopt.Options{Retries: new(0), RetryOn: 3, RetryDelay: time.Minute, Unique: "page 1"}},
+		{Endpoint: "index", Options: runopt.Options{Unique: "all", UniqueWhile: runopt.WhileWaiting, DeployWait: time.Minute, RequeueOnDrain: new(true)}},
+		{Endpoint: "sum", Options: runopt.Options{After: identity.New(), AfterTree: true, AfterAny: true, DeployWait: -1, RequeueOnDrain: new(false)}},
 		{Endpoint: "sum", Inputs: job.Inputs{ID: identity.New(), IsTree: true, HasSucceeded: true}, HideResults: true},
-		{Endpoint: "ping", NoInput: true, Unattended: time.Minute, Timeout: time.Second, Kill: true, Label: "night", Priority: -3, Group: "main", AtOnce: 2, LostAfter: time.Hour},
+		{Endpoint: "ping", NoInput: true, Unattended: time.Minute, Options: runopt.Options{Timeout: time.Second, Label: "night", Priority: -3, Group: "main", LostAfter: time.Hour}, Kill: true, AtOnce: 2},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("<a b>"), {}}, Merge: true, Dir: "sub", Env: env}},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("a"), {0xff}}, Dir: "\xfe", Env: map[string]string{}}},
 	} {

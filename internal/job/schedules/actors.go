@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // OfActors returns the schedules that the Go actors of a node declare. It leaves out the actors that have an invalid
@@ -42,28 +43,15 @@ func OfActors(d *goworker.Declaration) (*queue.Declared, *goworker.Receipt) {
 
 // specOf checks s, and returns the work of its runs.
 func specOf(s *goworker.Schedule) (job.Spec, error) {
-	o := &s.Options
-	spec := job.Spec{
-		Endpoint: s.Endpoint, Arg: []byte(value.Null), Unique: s.Unique, ExpiresIn: s.ExpiresIn,
-		RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter, Priority: o.Priority, Label: o.Label,
-	}
-	if o.RequeueOnDrain {
-		spec.RequeueOnDrain = new(true)
-	}
-	if o.Retries != 0 {
-		spec.Retries = new(max(0, o.Retries))
-	}
-	err := cmp.Or(
+	plain := s.Options
+	plain.Unique, plain.ExpiresIn = s.Unique, s.ExpiresIn
+	o, err := plain.Parse()
+	return job.Spec{Endpoint: s.Endpoint, Arg: []byte(value.Null), Options: o}, cmp.Or(
 		identity.CheckName(s.Actor),
 		identity.CheckName(s.Endpoint),
 		job.CheckPublic(s.Actor, s.Endpoint),
 		cron.CheckLenient(s.Cron, s.Timezone, s.Overlap),
-		o.Check(),
-		parse(&spec.RetryOn, "retry on", o.RetryOn, job.ParseRetryOn),
-		runs.CheckLabel(o.Label),
-		runs.CheckOrder(&spec),
-		job.CheckUniqueTicks(s.Unique, s.Overlap),
-		spec.CheckPlan(),
+		err,
+		runopt.CheckUniqueTicks(s.Unique, s.Overlap),
 	)
-	return spec, err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // A Client uses schedules through a node. It checks no rights. Its errors include those of [queue.Client.Ask], where
@@ -157,7 +158,7 @@ func (c Client) Declared(pools []queue.Pool) *queue.Declared {
 		// Declared schedules belong to the pool's app. c is a copy.
 		c.By = cmp.Or(p.Owner, queue.AppOwner(p.Name))
 		for endpoint, given := range p.Schedules {
-			spec := job.Spec{Endpoint: endpoint, Arg: []byte(value.Null), Unique: given.Unique, ExpiresIn: given.ExpiresIn}
+			spec := job.Spec{Endpoint: endpoint, Arg: []byte(value.Null), Options: runopt.Options{Unique: given.Unique, ExpiresIn: given.ExpiresIn}}
 			// No client's token is behind such a schedule, so its origin is empty. An error is not expected, because
 			// the request is small and the endpoint public.
 			if s, err := c.scheduleOf(p.Name+"/"+endpoint, given.Timing, p.Name, spec, ""); err == nil {

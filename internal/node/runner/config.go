@@ -8,11 +8,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
@@ -96,7 +96,7 @@ type Runs struct {
 	RunLogDir  string
 	RunLogSize pool.Bytes
 	// LostAfter is the lease of runs that set none.
-	LostAfter job.LostAfter
+	LostAfter runopt.LostAfter
 	// Notes says where the node records its runs, so that they can be settled after a crash.
 	Notes Notes
 }

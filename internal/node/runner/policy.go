@@ -11,8 +11,8 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 const (
@@ -42,7 +42,7 @@ func (n *Node) followPolicy(ctx context.Context) (stop func(), err error) {
 		return nil, fmt.Errorf("listen for the cordon of this machine: %w", err)
 	}
 	first := n.awaitPolicy(ctx, notices)
-	n.cfg.LostAfter = cmp.Or(n.cfg.LostAfter, job.LostAfter(first.Lease()))
+	n.cfg.LostAfter = cmp.Or(n.cfg.LostAfter, runopt.LostAfter(first.Lease()))
 	if first.RemoveAfter > 0 {
 		// Log: The servers remove the machine when it has gone. `reason` says when, and the default lease of its runs.
 		n.log.Info("this machine is ephemeral", slog.String("reason", fmt.Sprintf("remove-after is %v, and lost-after is %v", first.RemoveAfter, n.cfg.LostAfter)))

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -103,11 +104,11 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	// them.
 	if p := a.Waiting.Plan; p != nil {
 		markPlan(&a.Waiting)
-		if queue.IsList(r.After) {
+		if runopt.IsList(r.After) {
 			a.Waiting.AfterEnd = &queue.Outcome{State: listIsOpen}
 		}
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
-		setRetries(r, queue.Policy{}.Under(p).Retries)
+		setRetries(r, runopt.Policy{}.Under(p.Options()).Retries)
 	}
 	if s.round.now.Sub(identity.Born(r.ID)) > queue.MaxIDSkew { // A dispatcher of release 0.5.0 would count its wait from the id.
 		a.Waiting.Due = s.round.now.Truncate(time.Second)

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -85,7 +86,7 @@ func (at *alarmTable) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.
 	}
 	w.IsDelayed = r.NotBefore.After(at.round.now)
 	switch {
-	case r.NotBefore.After(at.round.timeAfter(queue.MaxDelay)):
+	case r.NotBefore.After(at.round.timeAfter(runopt.MaxDelay)):
 		return refusal(queue.Invalid, "the run would be due in more than ten years; give an earlier time")
 	case w.IsDelayed && !r.Expires.IsZero() && !r.Expires.After(r.NotBefore):
 		return refusal(queue.Invalid, "the run would expire before it is due; let it expire later, counted from now")

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -253,7 +254,7 @@ func isAfterTree(e *store.Entry) bool {
 
 // membersOf returns the runs of a list or a batch.
 func (cs *chainSearch) membersOf(ctx context.Context, id identity.UUID) ([]identity.UUID, error) {
-	if queue.IsList(id) {
+	if runopt.IsList(id) {
 		return cs.waits.membersOf(ctx, target{ofList, id, cs.owner})
 	}
 	ctx, stop := context.WithDeadline(ctx, cs.deadline)

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -18,7 +19,7 @@ func (goodPast) BatchRuns(context.Context, identity.UUID, string, int) ([]identi
 
 func afterAll(isAny bool, members ...identity.UUID) option {
 	return func(a *queue.Add) {
-		after(queue.ListID(members), queue.Plan{AfterAny: isAny, Extras: queue.Extras{IsAfterList: true}})(a)
+		after(runopt.ListID(members), queue.Plan{AfterAny: isAny, Extras: queue.Extras{IsAfterList: true}})(a)
 		a.AfterList = members
 	}
 }

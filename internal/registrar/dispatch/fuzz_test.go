@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -52,7 +53,7 @@ func (w *world) populate() {
 	w.actors = append(w.actors, fuzzActor)
 	w.declare(queue.Pool{Node: "a", Endpoints: []string{"job"}})
 	w.pass(time.Minute)
-	w.add(withID(fuzzAssigned), inBatch(fuzzBatch), retries(2, queue.OnAny))
+	w.add(withID(fuzzAssigned), inBatch(fuzzBatch), retries(2, runopt.OnAny))
 	w.takes(fuzzActor, fuzzAssigned)
 	w.add(withID(fuzzWaiting), inBatch(fuzzBatch), inGroup, under(fuzzAssigned), withKey(1, 1))
 	w.expect(0, &queue.BatchChange{ID: fuzzBatch, Limit: new(5)})

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -264,7 +265,7 @@ func TestAssign_Q13KeepsALeaseFromAnOldNode(t *testing.T) {
 func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a", "job"), w.join("b", "job")
-		id := w.add(retries(1, queue.OnAny), limited(queue.Limits{Timeout: 10 * time.Minute}))
+		id := w.add(retries(1, runopt.OnAny), limited(queue.Limits{Timeout: 10 * time.Minute}))
 		begin := func(actor identity.ActorID) journal.Run {
 			r := w.takesWith(actor, withShim)
 			r.Begun = time.Now()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // addBacklog adds n runs, which have limits as those of real clients do.
@@ -18,29 +19,29 @@ func (w *world) addBacklog(n int, options ...option) {
 }
 
 // prefetches asks for one run with a worker and three without, for a function that declares p.
-func prefetches(a identity.ActorID, p queue.Policy) *queue.Exchange {
+func prefetches(a identity.ActorID, p runopt.Policy) *queue.Exchange {
 	x := wants(a, 1)
 	x.Wants[0].Prefetch = 3
-	x.Wants[0].Defaults = map[string]queue.Policy{"job": p}
+	x.Wants[0].Defaults = map[string]runopt.Policy{"job": p}
 	x.Wants[0].Enforces = &queue.Enforcement{Leases: true, InGroup: time.Minute}
 	return x
 }
 
 func TestPrefetch_Q34NeedsARequest(t *testing.T) {
 	t.Parallel()
-	on, retried := queue.Policy{Prefetch: new(true)}, queue.Policy{Retries: 1, RetryOn: queue.OnLost}
+	on, retried := runopt.Policy{Prefetch: new(true)}, runopt.Policy{Retries: 1, RetryOn: runopt.OnLost}
 	plain, batch := func(*queue.Add) {}, identity.New()
 	for name, c := range map[string]struct {
-		policy queue.Policy
+		policy runopt.Policy
 		option option
 		want   int
 	}{
-		"by default":              {queue.Policy{}, plain, 1},
+		"by default":              {runopt.Policy{}, plain, 1},
 		"on request":              {on, plain, 4},
 		"retries of the function": {retried, plain, 1},
-		"retries of the run":      {queue.Policy{}, retries(1, queue.OnLost), 1},
-		"retries on request":      {on, retries(1, queue.OnLost), 4},
-		"turned off":              {queue.Policy{Prefetch: new(false)}, retries(1, queue.OnLost), 1},
+		"retries of the run":      {runopt.Policy{}, retries(1, runopt.OnLost), 1},
+		"retries on request":      {on, retries(1, runopt.OnLost), 4},
+		"turned off":              {runopt.Policy{Prefetch: new(false)}, retries(1, runopt.OnLost), 1},
 		"groups":                  {on, func(a *queue.Add) { a.Record.Run.Group = a.Record.Run.ID.String() }, 1},
 		"an expiry":               {on, withPlan(queue.Plan{ExpiresIn: time.Hour}), 1},
 		"a limited batch":         {on, func(a *queue.Add) { a.Record.Run.Batch, a.Waiting.AtOnce = batch, 9 }, 1},
@@ -70,7 +71,7 @@ func TestPrefetch_Q34SkipsNoRun(t *testing.T) {
 		w.addBacklog(2)
 		w.addBacklog(1, withPlan(queue.Plan{ExpiresIn: time.Hour}))
 		w.addBacklog(2)
-		if got := len(w.ask(prefetches(a, queue.Policy{Prefetch: new(true)})).Assigned); got != 2 {
+		if got := len(w.ask(prefetches(a, runopt.Policy{Prefetch: new(true)})).Assigned); got != 2 {
 			w.Errorf("the node gets %d runs, want 2", got)
 		}
 	})
@@ -80,7 +81,7 @@ func TestPrefetch_Q34LeavesRunsForOtherActors(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a", "job"), w.join("b", "job")
 		w.addBacklog(sparePerActor + 4)
-		got := w.round(prefetches(a, queue.Policy{Prefetch: new(true)}), wants(b, 2))
+		got := w.round(prefetches(a, runopt.Policy{Prefetch: new(true)}), wants(b, 2))
 		if len(got[0].Assigned) != 2 || len(got[1].Assigned) != 2 {
 			w.Errorf("the nodes get %d and %d runs, want 2 each", len(got[0].Assigned), len(got[1].Assigned))
 		}
@@ -108,7 +109,7 @@ func TestPrefetch_Q35Recalls(t *testing.T) {
 				a := w.join("a", "job")
 				w.join("b", "job")
 				w.addBacklog(sparePerActor+4, inBatch(batch))
-				w.ask(prefetches(a, queue.Policy{Prefetch: new(true)}))
+				w.ask(prefetches(a, runopt.Policy{Prefetch: new(true)}))
 				w.notice(a)
 				c.event(w)
 				if got := w.notice(a).Recalls; len(got) != c.want {
@@ -123,7 +124,7 @@ func TestPrefetch_Q35PutsNoHigherPriorityBehindPrefetchedRuns(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		w.addBacklog(8)
-		x := prefetches(a, queue.Policy{Prefetch: new(true)})
+		x := prefetches(a, runopt.Policy{Prefetch: new(true)})
 		w.ask(x)
 		x.Wants[0].Workers = 0
 		urgent := start(func(a *queue.Add) { a.Record.Run.Priority, a.Waiting.Limits = 1, new(queue.Limits) })

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -142,7 +143,7 @@ func TestDrain_Q30RequeuesOnlyOnRequest(t *testing.T) {
 			{isDeclared: true, isCanceled: true},
 		} {
 			id, take := w.add(withPlan(queue.Plan{Extras: c.extras})), wants(a, 1)
-			take.Wants[0].Defaults = map[string]queue.Policy{"job": {RequeueOnDrain: c.isDeclared}}
+			take.Wants[0].Defaults = map[string]runopt.Policy{"job": {RequeueOnDrain: c.isDeclared}}
 			run := w.ask(take).Assigned[0].Run
 			w.put(w.report(run, journal.RunRunning))
 			if c.isCanceled {

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -27,7 +28,7 @@ const (
 type retryTemplate struct {
 	Run     journal.Run    `cbor:"1,keyasint"`
 	Waiting *queue.Waiting `cbor:"2,keyasint,omitempty"` // Nil if no retry is left.
-	Policy  queue.Policy   `cbor:"3,keyasint"`
+	Policy  runopt.Policy  `cbor:"3,keyasint"`
 	Cancel  *queue.Cancel  `cbor:"4,keyasint,omitempty"`
 	IsHeld  bool           `cbor:"16,keyasint,omitempty"` // The next attempt goes on hold.
 	// Kept has the request in place of Waiting if only a snooze or a drain may let the run wait again.
@@ -133,14 +134,14 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 // prepareAttempt stores a copy of the run (a template) from which to make that attempt.
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
 	// The client's options (Plan) override the defaults of the function.
-	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan)
+	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan.Options())
 	setRetries(r, policy.Retries+given.Requeues)
 	if l := given.Limits; l != nil && l.IsDefault && policy.Timeout > 0 {
 		given.Limits = &queue.Limits{LostAfter: l.LostAfter, Timeout: policy.Timeout}
 	}
 	// These are the limits that the node can enforce, or nil. They apply to other runs too, so a copy is changed.
 	enforces := want.Enforces
-	if enforces != nil && policy.Retries > 0 && policy.RetryOn&queue.OnLost != 0 {
+	if enforces != nil && policy.Retries > 0 && policy.RetryOn&runopt.OnLost != 0 {
 		enforces = new(*enforces)
 		// InGroup is the node's default for runs that must have a lease.
 		enforces.LostAfter = cmp.Or(enforces.LostAfter, enforces.InGroup)
@@ -213,7 +214,7 @@ func (t *retryTemplate) wantsRetry(end *journal.RunRecord) bool {
 	if r.State == journal.RunLost && r.Ended.IsZero() {
 		return false
 	}
-	return t.Policy.Covers(r) || r.State == journal.RunFailed && end.RetryIn > 0
+	return queue.Covers(t.Policy.RetryOn, r) || r.State == journal.RunFailed && end.RetryIn > 0
 }
 
 // keepAttempt stores the record of an attempt that will be retried, under an id of its own. It omits the arguments and
@@ -240,7 +241,7 @@ func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *sto
 	case end.Run.State == journal.RunLost:
 		w.Pause = max(w.Pause, lostPause)
 	case end.RetryIn > 0:
-		w.Pause, w.Avoid = min(end.RetryIn, queue.MaxDelay), ""
+		w.Pause, w.Avoid = min(end.RetryIn, runopt.MaxDelay), ""
 	}
 	w.IsDelayed, r.NotBefore = true, rt.round.timeAfter(w.Pause)
 	r.Attempts = rt.listAttempt(&r, attemptOf(end))

@@ -9,12 +9,13 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 func withPlan(p queue.Plan) option { return func(a *queue.Add) { a.Waiting.Plan = &p } }
 
-func retries(n int, on queue.RetryOn) option { return withPlan(queue.Plan{Retries: &n, RetryOn: on}) }
+func retries(n int, on runopt.RetryOn) option { return withPlan(queue.Plan{Retries: &n, RetryOn: on}) }
 
 // begins gives a the run id, and stores its begin.
 func (w *world) begins(a identity.ActorID, id identity.UUID) journal.Run {
@@ -60,20 +61,20 @@ func TestRetry_Q14FollowsOnlyTheEndsThatItCovers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		for _, c := range []struct {
-			on                     queue.RetryOn
+			on                     runopt.RetryOn
 			state                  string
 			drained, noRetry, want bool
 		}{
 			{state: journal.RunFailed, want: true},
 			{state: journal.RunFailed, noRetry: true},
-			{state: journal.RunFailed, on: queue.OnTimeout},
+			{state: journal.RunFailed, on: runopt.OnTimeout},
 			{state: journal.RunCanceled, drained: true, want: true},
-			{state: journal.RunCanceled, on: queue.OnAny},
-			{state: journal.RunOK, on: queue.OnAny},
+			{state: journal.RunCanceled, on: runopt.OnAny},
+			{state: journal.RunOK, on: runopt.OnAny},
 			{state: journal.RunDeadline},
-			{state: journal.RunDeadline, on: queue.OnTimeout, want: true},
+			{state: journal.RunDeadline, on: runopt.OnTimeout, want: true},
 			{state: journal.RunLost},
-			{state: journal.RunLost, on: queue.OnLost, want: true},
+			{state: journal.RunLost, on: runopt.OnLost, want: true},
 		} {
 			run := w.takes(a, w.add(retries(1, c.on)))[0]
 			run.Drained, run.Ended = c.drained, time.Now()
@@ -122,7 +123,7 @@ func TestRetry_Q14PrefersAnotherNodeBesideDelayedRuns(t *testing.T) {
 func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a", "job"), w.join("b", "job")
-		id := w.add(retries(2, queue.OnLost), limited(queue.Limits{}))
+		id := w.add(retries(2, runopt.OnLost), limited(queue.Limits{}))
 		first := w.takesWith(a, &queue.Enforcement{Leases: true, InGroup: time.Minute})
 		w.live(time.Minute + detector.Margin)
 		w.takes(b)
@@ -143,11 +144,11 @@ func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
 func TestRetry_takesTheDefaultsOfItsFunction(t *testing.T) {
 	inWorld(t, func(w *world) {
 		r := wants(w.join("a", "job"), 2)
-		r.Wants[0].Defaults = map[string]queue.Policy{"job": {Retries: 3, Timeout: time.Minute}}
+		r.Wants[0].Defaults = map[string]runopt.Policy{"job": {Retries: 3, Timeout: time.Minute}}
 		w.add(limited(queue.Limits{Timeout: time.Hour, IsDefault: true}))
 		w.add(limited(queue.Limits{Timeout: time.Hour}), retries(0, 0))
 		got := w.ask(r).Assigned
-		for i, want := range []queue.Policy{{Retries: 3, Timeout: time.Minute}, {Timeout: time.Hour}} {
+		for i, want := range []runopt.Policy{{Retries: 3, Timeout: time.Minute}, {Timeout: time.Hour}} {
 			if got[i].Run.Retries != want.Retries || got[i].Waiting.Limits.Timeout != want.Timeout {
 				w.Errorf("run %d has %d retries and %+v, want %+v", i, got[i].Run.Retries, got[i].Waiting.Limits, want)
 			}
@@ -251,7 +252,7 @@ func TestRetry_Q14SkipsARunThatIsLostOnlyByABackup(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
-				w.add(retries(1, queue.OnLost), withLease)
+				w.add(retries(1, runopt.OnLost), withLease)
 				run := w.takesWith(w.join("a", "job"), withShim)
 				w.put(w.report(run, journal.RunRunning))
 				w.pass(maintainEvery)

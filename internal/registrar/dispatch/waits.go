@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -97,7 +98,7 @@ func hasOpenDependency(e *store.Entry) bool {
 func targetOf(r *journal.Run, w *queue.Waiting) target {
 	t := target{ofRun, r.After, spread.OwnerOf(r.By)}
 	switch {
-	case queue.IsList(r.After):
+	case runopt.IsList(r.After):
 		t.kind = ofList
 	case w.IsAfterBatch:
 		t.kind = ofBatch
@@ -183,7 +184,7 @@ func (wt *waitTable) poll() {
 // takes precedence. The run's own batch and open batches are known in memory, so only other ids need the history.
 func (wt *waitTable) isAfterBatch(ctx context.Context, r *journal.Run) (bool, error) {
 	switch owner := spread.OwnerOf(r.By); {
-	case queue.IsList(r.After), wt.round.ownRun(r.After, owner) != nil:
+	case runopt.IsList(r.After), wt.round.ownRun(r.After, owner) != nil:
 		return false, nil
 	case r.After == r.Batch || wt.order.IsOpen(order.BatchKey{ID: r.After, Owner: owner}):
 		return true, nil
@@ -200,7 +201,7 @@ func (wt *waitTable) check(r *journal.Run, w *queue.Waiting) (refused queue.Answ
 		// The plan has the scheduling options. Without one, the dependency would be ignored.
 		case w.Plan == nil:
 			return refusal(queue.Invalid, "a run that waits for others needs a plan")
-		case queue.IsList(r.After):
+		case runopt.IsList(r.After):
 			if refused := wt.checkList(r, targetOf(r, w)); refused.Refusal != 0 {
 				return refused
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -104,7 +105,7 @@ func (wt *waitTable) readList(ctx context.Context, t target, members []identity.
 		}
 	}
 	l := &runList{members: members, open: make(map[identity.UUID]bool), usedAt: wt.round.now}
-	if queue.ListID(members) != t.id {
+	if runopt.ListID(members) != t.id {
 		l.members, l.missing = nil, t.id
 		l.failure = &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has it"}
 	}
@@ -145,7 +146,7 @@ func isRunOf(e *store.Entry, owner string) bool {
 // readLists reads the lists for which stored runs or the new runs in calls wait, unless they are known.
 func (wt *waitTable) readLists(ctx context.Context, calls []*call) error {
 	for _, a := range callsOf[*queue.Add](calls) {
-		if !queue.IsList(a.Record.Run.After) {
+		if !runopt.IsList(a.Record.Run.After) {
 			continue
 		}
 		t := targetOf(&a.Record.Run, &a.Waiting)
@@ -153,7 +154,7 @@ func (wt *waitTable) readLists(ctx context.Context, calls []*call) error {
 			l.usedAt = wt.round.now
 			continue
 		}
-		if len(a.AfterList) > queue.MaxList || queue.ListID(a.AfterList) != t.id {
+		if len(a.AfterList) > runopt.MaxList || runopt.ListID(a.AfterList) != t.id {
 			a.AfterList = nil
 		}
 		if err := wt.readList(ctx, t, a.AfterList); err != nil {
@@ -178,7 +179,7 @@ func (wt *waitTable) readUnread(ctx context.Context, calls []*call) error {
 	}
 	count, before := 0, wt.lists.members
 	for t := range wt.lists.unread {
-		isFull := count >= roundLists || wt.lists.members-before >= queue.MaxList
+		isFull := count >= roundLists || wt.lists.members-before >= runopt.MaxList
 		if isFull && !isNeeded[t.owner] {
 			continue
 		}
@@ -197,7 +198,7 @@ func (wt *waitTable) needsLists(request queue.Request) (owner string, ok bool) {
 		run := &r.Record.Run
 		return spread.OwnerOf(run.By), run.After != identity.UUID{} || run.Group != ""
 	case *queue.Tree:
-		return wt.trees.ownerOf(r), r.IsChain() || queue.IsList(r.Root)
+		return wt.trees.ownerOf(r), r.IsChain() || runopt.IsList(r.Root)
 	}
 	return "", false
 }

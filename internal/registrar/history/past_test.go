@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -156,7 +157,7 @@ func TestGone_leavesRetriesToTheDispatcher(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		k, s := w.node("work"), served{subject: subject{T: w.T}, client: w.client()}
-		retried := s.ask(startOf(journal.Run{}, &queue.Plan{Retries: new(1), RetryOn: queue.OnLost})).Run.ID
+		retried := s.ask(startOf(journal.Run{}, &queue.Plan{Retries: new(1), RetryOn: runopt.OnLost})).Run.ID
 		plain := s.ask(startOf(journal.Run{}, nil)).Run.ID
 		want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Workers: 2, Endpoints: []string{"job"}, Plans: true}
 		s.ask(&queue.Exchange{Node: k.id, Wants: []queue.Want{want}})

@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
@@ -81,7 +81,7 @@ type LocalTokens struct {
 func describeTokens(all ...enroll.Token) Tokens {
 	list := Tokens{API: apiVersion, Tokens: []Token{}}
 	for _, t := range all {
-		one := Token{t.ID(), t.Kind, t.Owner, t.Scopes, "valid", t.Created, t.Expires, job.LostAfter(t.RemoveAfter).String()}
+		one := Token{t.ID(), t.Kind, t.Owner, t.Scopes, "valid", t.Created, t.Expires, runopt.LostAfter(t.RemoveAfter).String()}
 		switch {
 		case t.IsRevoked:
 			one.State = "revoked"

@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // A cordon is in the ledger. Servers send it to the nodes of the machine until their descriptions confirm it (M5).
@@ -97,7 +97,7 @@ func (t *Tracker) outdatedServer() string {
 
 // addPolicy completes the description of a machine. The caller holds t.mu.
 func (t *Tracker) addPolicy(m *Machine, p enroll.Policy, live map[identity.UUID]discovery.NodeRecord) {
-	m.RemoveAfter = job.LostAfter(p.RemoveAfter).String()
+	m.RemoveAfter = runopt.LostAfter(p.RemoveAfter).String()
 	if p.Cordon.IsOn {
 		m.Cordon = &Cordon{p.Cordon.At.Truncate(time.Second), p.Cordon.By, p.Cordon.Reason}
 	}

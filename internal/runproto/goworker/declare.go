@@ -11,17 +11,27 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/transport"
 )
 
 // RedeclareEvery is how often a node repeats its schedules, because a new dispatcher does not know who declares them.
 const RedeclareEvery = 30 * time.Second
 
+// A Policy is what a program declares for the runs of an endpoint.
+type Policy struct {
+	Limit    int
+	Prefetch *bool
+	Defaults runopt.Plain
+	Schedule *Schedule
+	Err      error // The first mistake in it.
+}
+
 // A Schedule is one that an endpoint declares.
 type Schedule struct {
 	Actor, Endpoint         string
 	Cron, Timezone, Overlap string
-	Options                 Options
+	Options                 runopt.Plain  // Without Unique and ExpiresIn.
 	Unique                  string        `cbor:",omitempty"`
 	ExpiresIn               time.Duration `cbor:",omitempty"`
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 const (
@@ -32,7 +33,7 @@ type Description map[string]*Endpoint
 
 // An Endpoint says how an endpoint does runs.
 type Endpoint struct {
-	Defaults Options
+	Defaults runopt.Plain
 	// Lane names the slots for which its runs wait. The functions of one mailbox share a lane, unless they have limits of
 	// their own. It is empty if the runs have no limit.
 	Lane       string

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // DefaultOwner owns the work of nodes that name no owner. Every machine may use its schedules, unless it is an excepted login.
@@ -74,7 +75,7 @@ type Request struct {
 	Arg     []byte   // JSON.
 	IsBytes bool     // Arg is raw bytes instead, which only a Call can have.
 	Command *Command // In place of Arg, for a program.
-	Options Options
+	Options runopt.Plain
 
 	Run      identity.UUID // For Queue, the id that the new run gets.
 	Poll     time.Duration // How long one try of Wait or WaitTree may wait.
@@ -105,24 +106,6 @@ type Command struct {
 	Args [][]byte
 	Env  map[string][]byte
 	Dir  []byte
-}
-
-// Options are those of cluster.RunOptions.
-type Options struct {
-	Retries                        int
-	RetryOn                        string
-	RetryDelay, Timeout, LostAfter time.Duration
-	DeployWait                     time.Duration
-	Delay, ExpiresIn               time.Duration
-	At                             time.Time
-	Priority                       int
-	Group, Label                   string
-	Replace                        bool
-	Unique, IdempotencyKey         string
-	UniqueWhile                    string
-	RequeueOnDrain                 bool
-	After                          []identity.UUID
-	AfterTree, AfterAny            bool
 }
 
 // A Timing says when a schedule queues runs.
@@ -168,7 +151,7 @@ type Progress struct {
 type Schedule struct {
 	Name    string
 	Timing  Timing
-	Options Options
+	Options runopt.Plain
 	Paused  bool
 	Next    time.Time
 	LastRun identity.UUID

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -55,7 +55,7 @@ func TestTail_outlastsTheCrashOfTheNode(t *testing.T) {
 func TestTail_isTheOutputOfALostAttempt(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		m := f.add("a")
-		run := f.submitWith(longJob, func(s *job.Spec) { s.Retries, s.RetryOn = new(1), queue.OnLost })
+		run := f.submitWith(longJob, func(s *job.Spec) { s.Retries, s.RetryOn = new(1), runopt.OnLost })
 		time.Sleep(4 * time.Second)
 		f.cluster.Kill(m.node)
 		time.Sleep(time.Minute)

@@ -5,9 +5,9 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // An actorCatalog knows the endpoints of the actors that do runs, and the settings of those that are pools of this
@@ -41,7 +41,7 @@ func (c *actorCatalog) enforcement(actor identity.UUID, endpoints []string) *que
 	}
 	// The default lease of a run is that of its endpoint, else the machine's (LostAfter), else InGroup if it is in a
 	// group, whose runs execute one at a time.
-	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: c.lostAfter, InGroup: job.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
+	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: c.lostAfter, InGroup: runopt.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
 	for _, endpoint := range endpoints {
 		policy := local.RunPolicy(endpoint)
 		if !policy.IsEnforced {
@@ -58,12 +58,12 @@ func (c *actorCatalog) enforcement(actor identity.UUID, endpoints []string) *que
 
 // defaults returns the retries and timeouts that these endpoints of an actor declare. The dispatcher applies them to
 // runs that set none.
-func (c *actorCatalog) defaults(actor identity.UUID, endpoints []string) map[string]queue.Policy {
+func (c *actorCatalog) defaults(actor identity.UUID, endpoints []string) map[string]runopt.Policy {
 	// local is nil unless the actor is a pool of this node. All policies are then empty.
 	local := c.enforcer(actor)
-	all := make(map[string]queue.Policy)
+	all := make(map[string]runopt.Policy)
 	for _, endpoint := range endpoints {
-		if p := policyOf(local, endpoint); p != (queue.Policy{}) {
+		if p := policyOf(local, endpoint); p != (runopt.Policy{}) {
 			all[endpoint] = p
 		}
 	}

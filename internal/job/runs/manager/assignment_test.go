@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestAssigned_endsWithoutASearchForWorkThatReturned(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) { // Its registrar cannot search.
-		d := w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("3"), Group: "deploy"})
+		d := w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("3"), Options: runopt.Options{Group: "deploy"}})
 		if _, ended := d.heard(); len(ended) != 1 || ended[0].Run.State != journal.RunOK {
 			w.Errorf("the ends are %+v, want one success", ended)
 		}

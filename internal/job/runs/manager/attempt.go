@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -13,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -24,12 +24,11 @@ const decisionTimeout = 10 * time.Second
 
 // policyOf returns the retries and the timeout that an endpoint declares in a local pool. If local is nil, the actor is
 // no such pool, and the policy is empty.
-func policyOf(local enforcer, endpoint string) queue.Policy {
+func policyOf(local enforcer, endpoint string) runopt.Policy {
 	if local == nil {
-		return queue.Policy{}
+		return runopt.Policy{}
 	}
-	p := local.RunPolicy(endpoint)
-	return queue.Policy{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.DeployWait, Timeout: p.Timeout, RequeueOnDrain: p.RequeueOnDrain, Prefetch: p.Prefetch}
+	return local.RunPolicy(endpoint).Policy
 }
 
 // prepareAttempt completes the new run r and its spec with its state from the queue and the defaults of its endpoint.
@@ -57,11 +56,10 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 		r.Run.InUTC()
 		policy.Timeout = cmp.Or(t.timeout, policy.Timeout)
 	}
-	spec.Timeout = cmp.Or(spec.Timeout, policy.Timeout)
+	policy = policy.Under(spec.Options)
+	spec.Timeout, r.deployWait = policy.Timeout, policy.DeployWait
 	r.timeLimit = timeoutOf(spec)
-	r.deployWait = cmp.Or(spec.DeployWait, policy.DeployWait)
-	// Under applies the client's retry options over those of the endpoint.
-	r.refusesInput = r.retries() > 0 && policy.Under(spec.Plan()).RetryOn&queue.OnLost != 0 && !spec.NoInput
+	r.refusesInput = r.retries() > 0 && policy.RetryOn&runopt.OnLost != 0 && !spec.NoInput
 	// The client may have closed the input of the lost attempt, so this one must not wait for that.
 	if r.refusesInput && r.Run.Attempt > 1 {
 		spec.NoInput = true
@@ -75,10 +73,6 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	if r.Run.MayRetry() {
 		// The channel is closed when the dispatcher decides whether to retry.
 		r.decided = make(chan struct{})
-	} else if r.assignment != nil && policy.RequeueOnDrain && spec.RequeueOnDrain == nil {
-		// Log: A server of the previous release has assigned the `run`, so a drain would cancel it for good. Update all
-		// servers.
-		m.log.Warn("the servers ignore requeue_on_drain", slog.String("run", r.id.String()))
 	}
 	r.hadInput.Store(spec.Program != nil && spec.Program.Files)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -26,7 +27,7 @@ func (w *world) offerAttempt(spec job.Spec) *dispatcher {
 func TestAttempt_R15EndsOnlyWhenTheDispatcherSaysSo(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("1000"), Timeout: 5 * time.Second})
+		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("1000"), Options: runopt.Options{Timeout: 5 * time.Second}})
 		d.change(func() { d.isAway = true })
 		d.heard()
 		w.is(d.run, "running")
@@ -99,7 +100,7 @@ func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {
 	data := job.Input{Value: []byte("1")}
 	for name, tt := range map[string]struct {
 		arg                string
-		on                 job.RetryOn
+		on                 runopt.RetryOn
 		act                func(*world, journal.Run)
 		noRetry, isDrained bool
 	}{
@@ -107,12 +108,12 @@ func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {
 		"a cancel":         {"1000", 0, cancel, true, false},
 		"a bad request":    {`"many"`, 0, nothing, true, false},
 		"input":            {"1000", 0, send(data), true, true},
-		"refused input":    {"1000", queue.OnAny, send(data), false, true},
+		"refused input":    {"1000", runopt.OnAny, send(data), false, true},
 		"the end of input": {"1000", 0, send(job.Input{End: true}), true, true},
-		"the end of none":  {"1000", queue.OnAny, send(job.Input{End: true}), false, true},
+		"the end of none":  {"1000", runopt.OnAny, send(job.Input{End: true}), false, true},
 	} {
 		inWorld(t, Limits{}, func(w *world) {
-			d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte(tt.arg), RetryOn: tt.on})
+			d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte(tt.arg), Options: runopt.Options{RetryOn: tt.on}})
 			tt.act(w, d.run)
 			w.manager.Stop(errors.New("maintenance"))
 			if _, ended := d.heard(); len(ended) != 1 || ended[0].NoRetry != tt.noRetry || ended[0].Run.Drained != tt.isDrained {
@@ -197,7 +198,7 @@ func TestSend_R16waitsForTheDecisionAboutARetry(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		const outage = 5 * time.Second
-		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("100"), Timeout: 3 * time.Second})
+		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("100"), Options: runopt.Options{Timeout: 3 * time.Second}})
 		d.change(func() { d.isAway, d.retries = true, true })
 		time.Sleep(4 * time.Second)
 		time.AfterFunc(outage, func() { d.change(func() { d.isAway = false }) })
@@ -213,7 +214,7 @@ func TestSend_R16waitsForTheDecisionAboutARetry(t *testing.T) {
 func TestSend_R16isRefusedIfALostRunIsRetried(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		d := w.offerAttempt(job.Spec{Endpoint: "sum", Arg: []byte("1"), RetryOn: queue.OnAny})
+		d := w.offerAttempt(job.Spec{Endpoint: "sum", Arg: []byte("1"), Options: runopt.Options{RetryOn: runopt.OnAny}})
 		_, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte("20")}})
 		if err == nil || !strings.Contains(err.Error(), "takes no input") {
 			w.Errorf("got %v, want a refusal", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -158,5 +159,5 @@ type leaseError struct {
 func (e *leaseError) Error() string {
 	return fmt.Sprintf("its node %v has stopped it, because the registrars have not renewed its lease of %v; "+
 		"check what the job has done before you run it again, and raise --lost-after if it should outlast such an outage",
-		e.node, job.LostAfter(e.length))
+		e.node, runopt.LostAfter(e.length))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -68,7 +69,7 @@ func (d cannedDispatcher) Request(_ context.Context, _ string, data []byte) ([]b
 func FuzzAnswer_leavesTheManagerWorking(f *testing.F) {
 	id := identity.UUID{15: 1}
 	for _, spec := range []job.Spec{
-		{Endpoint: "sleep", Arg: []byte("0"), Timeout: time.Minute, Unattended: runs.Forever, Retries: new(1)},
+		{Endpoint: "sleep", Arg: []byte("0"), Options: runopt.Options{Timeout: time.Minute, Retries: new(1)}, Unattended: runs.Forever},
 		{Program: &job.ExecArgs{Args: [][]byte{[]byte("a")}}},
 	} {
 		given := queue.Assignment{

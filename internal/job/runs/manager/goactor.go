@@ -11,10 +11,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -67,10 +67,11 @@ func (c *actorCatalog) goEndpointOf(ctx context.Context, s *runs.StartRequest, t
 }
 
 // goPolicy returns the retries and the timeout that e declares.
-func goPolicy(e *goworker.Endpoint) queue.Policy {
-	o := &e.Defaults
-	on, _ := queue.ParseRetryOn(o.RetryOn) // The actor's node has checked it, so it fails only if it is unset.
-	return queue.Policy{Retries: min(max(0, o.Retries), job.MaxRetries), RetryOn: on, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout), DeployWait: o.DeployWait, RequeueOnDrain: o.RequeueOnDrain, Prefetch: e.Prefetch}
+func goPolicy(e *goworker.Endpoint) runopt.Policy {
+	o, _ := e.Defaults.Parse() // The actor's node has checked them.
+	policy := o.Policy()
+	policy.Prefetch = e.Prefetch
+	return policy
 }
 
 // slotFor returns the slot that was reserved for r. If there is none, it asks for a new one.

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // Nothing can kill a goroutine, so the lease and the timeout of a Go endpoint only cancel it. The store relies on them
@@ -34,7 +35,7 @@ func (c *actorCatalog) goEnforcement(actor identity.ActorID, d goworker.Descript
 	}
 	if hasDefaults {
 		// A run may wait in a mailbox for longer than the store allows for its begin.
-		e.InGroup, e.Timeouts = job.DefaultLostAfter, !hasMailbox
+		e.InGroup, e.Timeouts = runopt.DefaultLostAfter, !hasMailbox
 	}
 	return e
 }

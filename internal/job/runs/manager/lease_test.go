@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -78,7 +79,7 @@ func (s *shim) left() time.Duration {
 	return s.deadlines.Lease.Sub(s.now())
 }
 
-var leased = job.Spec{Endpoint: "count", Arg: []byte("1000"), LostAfter: time.Minute}
+var leased = job.Spec{Endpoint: "count", Arg: []byte("1000"), Options: runopt.Options{LostAfter: time.Minute}}
 
 func TestLease_isTheFirstThatIsSet(t *testing.T) {
 	t.Parallel()
@@ -95,15 +96,15 @@ func TestLease_isTheFirstThatIsSet(t *testing.T) {
 		{a, b, c, "g", a},
 		{0, b, c, "g", b},
 		{0, 0, c, "", c},
-		{0, 0, 0, "g", job.DefaultLostAfter},
+		{0, 0, 0, "g", runopt.DefaultLostAfter},
 		{0, 0, 0, "", 0},
-		{0, job.NeverLost, c, "g", 0},
-		{job.NeverLost, b, c, "g", 0},
+		{0, runopt.NeverLost, c, "g", 0},
+		{runopt.NeverLost, b, c, "g", 0},
 	} {
 		for _, isOld := range []bool{false, true} {
 			s := &shim{lostAfter: tc.function}
 			inWorld(t, Limits{}, func(w *world) {
-				spec := job.Spec{Endpoint: "count", Arg: []byte("20"), LostAfter: tc.run, Group: tc.group, Timeout: time.Hour}
+				spec := job.Spec{Endpoint: "count", Arg: []byte("20"), Options: runopt.Options{LostAfter: tc.run, Group: tc.group, Timeout: time.Hour}}
 				d := w.offerSpec(spec, func(d *dispatcher) {
 					if isOld { // Release 0.4 assigns runs without limits.
 						d.waiting.Limits = nil
@@ -126,7 +127,7 @@ func TestLease_isNotDeclaredForWorkThatNoShimKills(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		w.withoutSlots()
-		w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000"), Group: "g"}).heard()
+		w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000"), Options: runopt.Options{Group: "g"}}).heard()
 		e := w.manager.actors.enforcement(w.actor.ID().UUID, []string{"count"})
 		if run := w.manager.Runs()[0]; run.LostAfter != 0 || run.KilledAfter != 0 || e.Leases || e.Timeouts {
 			w.Errorf("the node promises %+v, and has %+v", e, run)
@@ -231,7 +232,7 @@ func TestGuard_endsARunAtItsTimeout(t *testing.T) {
 	t.Parallel()
 	s := new(shim)
 	inWorld(t, Limits{}, func(w *world) {
-		d := w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000"), Timeout: time.Second, Kill: true})
+		d := w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000"), Options: runopt.Options{Timeout: time.Second}, Kill: true})
 		d.heard()
 		w.is(d.run, "running") // Only the guard knows whether a result waits.
 		s.pass(pool.ErrTimedOut)

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -280,7 +281,7 @@ func TestStart_refusedWorkIsNoRun(t *testing.T) {
 func TestRun_endsAtItsTimeout(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		for _, endpoint := range []string{"count", "sleep"} {
-			run, err := w.try(job.Spec{Endpoint: endpoint, Arg: []byte("100"), Unattended: runs.Forever, Timeout: 5 * time.Second})
+			run, err := w.try(job.Spec{Endpoint: endpoint, Arg: []byte("100"), Unattended: runs.Forever, Options: runopt.Options{Timeout: 5 * time.Second}})
 			if err != nil {
 				w.Fatal(err)
 			}
@@ -437,7 +438,7 @@ func TestStart_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 func TestStart_refusesOptionsOfTheQueue(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		for _, spec := range []job.Spec{{Priority: 1}, {Group: "deploy"}, {Retries: new(1)}, {Delay: time.Hour}, {Unique: "deploy"}} {
+		for _, spec := range []job.Spec{{Options: runopt.Options{Priority: 1}}, {Options: runopt.Options{Group: "deploy"}}, {Options: runopt.Options{Retries: new(1)}}, {Options: runopt.Options{Delay: time.Hour}}, {Options: runopt.Options{Unique: "deploy"}}} {
 			spec.Endpoint, spec.Arg = "count", []byte("1")
 			_, err := runs.StartRun.Call(w.as("alice"), w.service(), runs.StartRequest{ID: identity.New(), Actor: w.actor.ID(), Spec: spec})
 			if err == nil || !strings.Contains(err.Error(), "only a queued run") {

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
@@ -41,7 +42,7 @@ func withPool(t *testing.T, f func(w *world), options ...Option) {
 func TestPool_runsAProgramWithALeaseAndATimeout(t *testing.T) {
 	t.Parallel()
 	withPool(t, func(w *world) {
-		spec := job.Spec{Endpoint: "run", Program: new(job.ExecArgs), Unattended: runs.Forever, LostAfter: time.Hour, Timeout: time.Hour}
+		spec := job.Spec{Endpoint: "run", Program: new(job.ExecArgs), Unattended: runs.Forever, Options: runopt.Options{LostAfter: time.Hour, Timeout: time.Hour}}
 		run, err := runs.StartRun.Call(w.as("alice"), w.service(), runs.StartRequest{ID: identity.New(), Actor: w.actor.ID(), Spec: spec})
 		w.must(err)
 		if run.LostAfter != time.Hour || run.KilledAfter <= time.Hour {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // Unlike a pool, a Go actor has separate slots for each lane of endpoints. So each lane has a reserver of its own, and a
@@ -100,15 +100,15 @@ func (r *reserver) isCordoned() bool {
 
 // terms returns which limits hold for the runs that r asks for, and the defaults of their endpoints. The manager's lock
 // is held.
-func (r *reserver) terms() (*queue.Enforcement, map[string]queue.Policy) {
+func (r *reserver) terms() (*queue.Enforcement, map[string]runopt.Policy) {
 	actors := r.consumer.actors
 	if r.isForEntities() {
-		return &queue.Enforcement{Leases: true, LostAfter: cmp.Or(actors.lostAfter, job.DefaultLostAfter)}, nil
+		return &queue.Enforcement{Leases: true, LostAfter: cmp.Or(actors.lostAfter, runopt.DefaultLostAfter)}, nil
 	}
 	if len(r.described) == 0 {
 		return actors.enforcement(r.key.actor, r.serves), actors.defaults(r.key.actor, r.serves)
 	}
-	defaults := make(map[string]queue.Policy)
+	defaults := make(map[string]runopt.Policy)
 	for _, name := range r.serves {
 		if e := r.described[name]; e != nil && e.IsDeclared {
 			defaults[name] = goPolicy(e)

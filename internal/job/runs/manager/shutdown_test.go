@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -25,10 +26,10 @@ func TestStop_R14_givesAQueuedRunItsEndAfterItsWork(t *testing.T) {
 		want    string
 	}{
 		{job.Spec{}, inPool, journal.RunCanceled},
-		{job.Spec{Group: "deploy"}, inPool, journal.RunCanceled},
-		{job.Spec{Unique: "deploy"}, inPool, journal.RunCanceled},
-		{job.Spec{Group: "deploy"}, nil, journal.RunLost},
-		{job.Spec{Unique: "deploy"}, nil, journal.RunLost},
+		{job.Spec{Options: runopt.Options{Group: "deploy"}}, inPool, journal.RunCanceled},
+		{job.Spec{Options: runopt.Options{Unique: "deploy"}}, inPool, journal.RunCanceled},
+		{job.Spec{Options: runopt.Options{Group: "deploy"}}, nil, journal.RunLost},
+		{job.Spec{Options: runopt.Options{Unique: "deploy"}}, nil, journal.RunLost},
 	} {
 		inWorld(t, Limits{}, func(w *world) {
 			p, _ := w.far.Spawn(w.Context(), "slow", task("tidy", func(ctx context.Context, _ *counter, _ int) (int, error) {

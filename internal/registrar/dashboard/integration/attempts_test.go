@@ -12,6 +12,7 @@ import (
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -40,7 +41,7 @@ func TestRoutes_showAnEarlierAttemptAndTheTrace(t *testing.T) {
 	ctx := o.node.As(trace.ContextWithSpanContext(t.Context(), span), "alice", identity.New())
 	run, err := runs.Client{Node: o.node}.Starter().Queue(ctx, "player", jobs.Spec{
 		Endpoint: "play", Arg: []byte(`{"say":"page","times":1,"fail":"no size"}`), Unattended: runs.Forever, NoInput: true,
-		Retries: new(1), RetryDelay: time.Hour,
+		Options: runopt.Options{Retries: new(1), RetryDelay: time.Hour},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +65,7 @@ func TestPage_cancelsTheTreeOfARunThatHasEnded(t *testing.T) {
 	n := w.node("one")
 	client := runs.Client{Node: n}
 	queue := func(parent identity.UUID) journal.Run {
-		spec := jobs.Spec{Endpoint: "run", Unattended: runs.Forever, Delay: time.Hour, Parent: parent}
+		spec := jobs.Spec{Endpoint: "run", Unattended: runs.Forever, Options: runopt.Options{Delay: time.Hour}, Parent: parent}
 		run, err := client.Starter().Queue(n.As(t.Context(), "alice", identity.New()), "ocr", spec)
 		if err != nil {
 			t.Fatal(err)

@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	basework "github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -131,7 +132,7 @@ func (o *office) run(by string, id, batch identity.UUID, s script) string {
 	}
 	arg, _ := json.Marshal(s) // A script can be encoded.
 	client := runs.Client{Node: o.node}
-	run, err := client.Starter().Start(o.node.As(ctx, by, id), p, tandemjob.Spec{Endpoint: "play", Arg: arg, Unattended: runs.Forever, Label: "of " + by, Batch: batch, NoInput: true})
+	run, err := client.Starter().Start(o.node.As(ctx, by, id), p, tandemjob.Spec{Endpoint: "play", Arg: arg, Unattended: runs.Forever, Options: runopt.Options{Label: "of " + by}, Batch: batch, NoInput: true})
 	if err == nil && !s.Wait {
 		_, err = client.Attacher().Await(ctx, run, testTimeout)
 		o.until("the record of the end", func() bool {

@@ -1,4 +1,4 @@
-package job
+package runopt
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/duration"
 )
 
-// Values of [Spec.LostAfter].
+// Values of [Options.LostAfter].
 const (
 	// NeverLost asks for no lease, whatever the function, the machine or the group says.
 	NeverLost time.Duration = -1
@@ -29,10 +29,10 @@ const textNever = "never"
 
 var errLostAfter = errors.New("want a duration from 10s to 6d, such as 15m, or never")
 
-// ParseLostAfter parses how long a run may go on without contact to a registrar: a duration, or "never", for which it
+// parseLostAfter parses how long a run may go on without contact to a registrar: a duration, or "never", for which it
 // returns [NeverLost]. It refuses durations outside the allowed range, including zero, which could mean both "at once"
 // and "never".
-func ParseLostAfter(text string) (time.Duration, error) {
+func parseLostAfter(text string) (time.Duration, error) {
 	if strings.EqualFold(text, textNever) {
 		return NeverLost, nil
 	}
@@ -52,18 +52,18 @@ func CheckLostAfter(d time.Duration) error {
 	return nil
 }
 
-// Lease returns how long a run of s may go on without contact to a registrar, or zero for no limit. The first nonzero
-// setting wins: that of s, of its function or pool, or of its machine. A negative one means no limit.
-func (s *Spec) Lease(function, machine time.Duration) time.Duration {
-	d := cmp.Or(s.LostAfter, function, machine)
+// Lease returns how long a run with o may go on without contact to a registrar, or zero for no limit. The first nonzero
+// setting wins: that of o, of its function or pool, or of its machine. A negative one means no limit.
+func (o *Options) Lease(function, machine time.Duration) time.Duration {
+	d := cmp.Or(o.LostAfter, function, machine)
 	// The runs of a group work one at a time, so a silent run without a lease would block the others.
-	if d == 0 && s.Group != "" {
+	if d == 0 && o.Group != "" {
 		return DefaultLostAfter
 	}
 	return max(0, d)
 }
 
-// LostAfter is a value of [Spec.LostAfter] in a flag or a setting. Its text is empty if it is not set.
+// LostAfter is a value of [Options.LostAfter] in a flag or a setting. Its text is empty if it is not set.
 type LostAfter time.Duration
 
 // String returns "" if l is not set, "never" if it is negative, and otherwise the duration without trailing zero units,
@@ -79,13 +79,13 @@ func (l LostAfter) String() string {
 	return strings.Replace(text, "h0m", "h", 1)
 }
 
-// Set reads text as [ParseLostAfter] does. An empty text unsets l.
+// Set reads text as [Options.Set] does. An empty text unsets l.
 func (l *LostAfter) Set(text string) error {
 	if text == "" {
 		*l = 0
 		return nil
 	}
-	d, err := ParseLostAfter(text)
+	d, err := parseLostAfter(text)
 	if err == nil {
 		*l = LostAfter(d)
 	}
@@ -98,5 +98,5 @@ func (*LostAfter) Type() string { return "time" }
 // MarshalText encodes l in the format of [LostAfter.String].
 func (l LostAfter) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 
-// UnmarshalText parses text with [ParseLostAfter]. An empty text unsets l.
+// UnmarshalText calls [LostAfter.Set].
 func (l *LostAfter) UnmarshalText(text []byte) error { return l.Set(string(text)) }
