@@ -146,7 +146,6 @@ func (g *Gateway) findBatch(ctx context.Context, in *BatchRef, others tokens.Sco
 	if err == nil && grant.ReachOf(ctx) != "" {
 		_, err = batches.ClientOf(n).Describe(ctx, s) // It checks the reach.
 	}
-	recordError(ctx, err)
 	return n, s, explainBatch(err)
 }
 
@@ -174,7 +173,6 @@ func (g *Gateway) listBatches(ctx context.Context, in *listBatchesInput) (*outpu
 		return nil, err
 	}
 	list, err := batches.ClientOf(n).Recent(ctx, in.Label, by, api.Me(ctx), in.Limit)
-	recordError(ctx, err)
 	return &output[Batches]{Batches{apiVersion, list}}, explainBatch(err)
 }
 
@@ -185,7 +183,6 @@ func (g *Gateway) getBatch(ctx context.Context, in *BatchRef) (*output[BatchStat
 	}
 	b, err := batches.ClientOf(n).Describe(ctx, s)
 	lendToSelected(ctx, n, s.Query())
-	recordError(ctx, err)
 	return &output[BatchState]{BatchState{apiVersion, b, web.Links(ctx).Batch(b.ID)}}, explainBatch(err)
 }
 
@@ -200,7 +197,6 @@ func (g *Gateway) changeBatch(ctx context.Context, in *BatchRef, change batches.
 		return nil, err
 	}
 	b, err := batches.ClientOf(n).Change(ctx, s, change)
-	recordError(ctx, err)
 	return &output[BatchState]{BatchState{apiVersion, b, web.Links(ctx).Batch(b.ID)}}, explainBatch(err)
 }
 
@@ -234,7 +230,6 @@ func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[Si
 		return nil, explainBatch(err)
 	}
 	_, err = queue.ClientOf(n.Journal()).Ask(ctx, &size)
-	recordError(ctx, err)
 	return &output[SizedBatch]{SizedBatch{apiVersion, in.Size}}, explainBatch(err)
 }
 
@@ -246,14 +241,13 @@ type cancelBatchInput struct {
 
 // cancelBatch goes on if the client disconnects, because users press Stop and close the page.
 func (g *Gateway) cancelBatch(ctx context.Context, in *cancelBatchInput) (*output[CanceledBatch], error) {
-	ctx, stop := contextForCancel(ctx, g.cfg.MaxWait)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), g.cfg.MaxWait)
 	defer stop()
 	n, s, err := g.findBatch(ctx, &in.BatchRef, tokens.Cancel)
 	if err != nil {
 		return nil, err
 	}
 	canceled, err := batches.ClientOf(n).Cancel(asClient(ctx, n), s, in.Reason, in.Kill)
-	recordError(ctx, err)
 	return &output[CanceledBatch]{CanceledBatch{apiVersion, s, canceled}}, explainBatch(err)
 }
 
@@ -276,7 +270,6 @@ func (g *Gateway) retryBatch(w http.ResponseWriter, r *http.Request, in *BatchRe
 		return err
 	}
 	result, err := batches.ClientOf(n).Retry(g.withOrigin(ctx, n, true), s, api.Me(ctx), retry)
-	recordError(ctx, err)
 	if err != nil {
 		return explainBatch(api.ExplainStart(err))
 	}
@@ -321,6 +314,5 @@ func (g *Gateway) releaseRuns(ctx context.Context, in *releaseInput) (*output[Re
 		return nil, err
 	}
 	released, err := batches.ClientOf(n).Release(ctx, batches.Release(*in))
-	recordError(ctx, err)
 	return &output[Released]{Released{apiVersion, released}}, explainBatch(err)
 }

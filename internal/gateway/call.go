@@ -3,31 +3,21 @@ package gateway
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"net/http"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/serve/web"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A call connects a job with the HTTP request that has asked for it.
 type call struct {
-	g    *Gateway
-	node *cluster.Node
-	to   *reply
-	in   *runInput
-	work job.Work
+	*start
+	to *reply
 
-	expected identity.UUID   // the only actor that may get the work, or zero
-	lineage  journal.Lineage // of the job that has sent the request
-	queued   *queuedCall     // nil unless the request is one
+	expected identity.UUID // the only actor that may get the work, or zero
+	queued   *queuedCall   // nil unless the request is one
 
 	streaming  context.Context // the ctx for a task or a program, which Config.MaxWait does not limit
 	fromWorker limit
@@ -47,7 +37,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 		}
 	}()
 	if in.mode.Queue {
-		return c.queueRun()
+		return c.queue()
 	}
 	var fromRequest limit
 	fromRequest, c.fromWorker = c.g.limitsOf(in, c.work.Timeout)
@@ -82,7 +72,8 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	}
 	runs.Client{Node: c.node}.KeepIfFailed(runs.Call{ID: j.ID, Job: j, Work: &c.work, Ancestors: c.lineage}, &end)
 	if end.Err != nil {
-		return c.failed(&end), end.MayHaveBegun
+		to.stopHeartbeats()
+		return &answer{problem: c.problemOf(&end)}, end.MayHaveBegun
 	}
 	if notSent != nil {
 		return failure(notSent), true
@@ -92,6 +83,21 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 		a = failure(err)
 	}
 	return a, true
+}
+
+// startRun makes the job a run, with the id that the client has chosen, or else with that of the job. For the results,
+// see answerStart.
+func (c *call) startRun(ctx context.Context) (a *answer, isFinal bool) {
+	id := cmp.Or(c.in.mode.Run, c.j.ID)
+	if id != c.j.ID {
+		ctx = c.node.As(ctx, c.j.By, id)
+	}
+	run, end := runs.Starter{Node: c.node}.StartJob(ctx, c.j, c.work)
+	if end.Err != nil {
+		c.to.stopHeartbeats()
+		c.to.w.Header().Del(headerRun) // It was set in advance.
+	}
+	return c.answerStart(ctx, id, &run, &end)
 }
 
 // mayAnswerWithStream reports whether the answer can be a stream. Status 202 cannot, and neither can a binary result,
@@ -144,28 +150,4 @@ func (c *call) encodeResult(end *job.End) (*answer, error) {
 	}
 	text, err := end.JSON()
 	return &answer{body: text}, err
-}
-
-// failed returns the answer for a job that has failed. It tells of refusals in the words of the request.
-func (c *call) failed(end *job.End) *answer {
-	in := c.in
-	c.to.stopHeartbeats()
-	c.to.w.Header().Del(headerRun) // The header was set in advance, and the start has failed.
-	if p := c.blameServer(end); p != nil {
-		return &answer{problem: p}
-	}
-	p := api.ProblemOfJob(c.to.j.Context(), end)
-	p.Link = api.LinkOfJob(c.to.j.Context(), end, c.to.j.ID)
-	switch isWrongKind := !end.MayHaveBegun && errors.Is(end.Err, cluster.ErrWrongKind); {
-	case isWrongKind && c.work.Expect == job.OnlyCBOR:
-		p = api.NotBegun(streamsError(in, http.StatusUnsupportedMediaType).WithHint("send JSON"))
-	case isWrongKind && c.work.Expect == job.OnlyTask:
-		p = api.NotBegun(web.Problemf(http.StatusUnprocessableEntity, string(job.CodeNoStream), "%s takes no input stream", c.to.j).
-			WithHint("leave out input=body, and the body is its argument"))
-	case in.program != nil && end.Code == job.CodeEndpointNotFound && !end.MayHaveBegun:
-		p.Detail = fmt.Sprintf("%s is no pool of programs, or has no endpoint %q", in.Name, cmp.Or(in.Endpoint, job.DefaultEndpoint))
-	case in.program != nil && end.Code == job.CodeArgument:
-		p.Hint = ""
-	}
-	return &answer{problem: p}
 }

@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -87,30 +89,30 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	by, _ := cluster.Self(ctx)
 	if in.All {
 		canceled, err := n.CancelAll(ctx, in.Name, in.Cause())
-		recordCanceled(ctx, canceled...)
-		recordError(ctx, err)
+		all := describeAll(canceled)
 		if err != nil {
-			return nil, api.Problem(err)
+			return nil, api.Problem(err).WithStopped(all)
 		}
-		answer := Canceled{API: apiVersion, Canceled: canceled[0].String(), Canceller: by.String()}
-		for _, p := range canceled {
-			answer.All = append(answer.All, p.String())
-		}
-		return &output[Canceled]{answer}, nil
+		return &output[Canceled]{Canceled{API: apiVersion, Canceled: all[0], Canceller: by.String(), All: all}}, nil
 	}
 	p, err := n.FindHolder(ctx, in.Name)
 	if err == nil {
 		err = p.Cancel(ctx, in.Cause())
 	}
 	if err != nil {
-		recordError(ctx, err)
 		return nil, api.Problem(err)
 	}
-	recordCanceled(ctx, p)
 	ctx, stop := context.WithTimeout(ctx, countTimeout)
 	defer stop()
 	others, _ := n.FindAll(ctx, in.Name) // The cancel has succeeded, so an error only leaves the count at zero.
 	return &output[Canceled]{Canceled{API: apiVersion, Canceled: p.String(), Canceller: by.String(), Others: len(others)}}, nil
+}
+
+func describeAll[T fmt.Stringer](canceled []T) (texts []string) {
+	for _, c := range canceled {
+		texts = append(texts, c.String())
+	}
+	return texts
 }
 
 // countTimeout limits the time for counting the other actors of a name, so that a silent node cannot delay the answer.
@@ -130,6 +132,12 @@ type cancelContextInput struct {
 // endTimeout is how long the answer to a cancel waits for the end of the work. Proxies usually wait for a minute.
 const endTimeout = 30 * time.Second
 
+// contextForCancel returns the ctx in which a request cancels work and waits for its end. The cancel goes on if the client
+// disconnects, because users press Stop and close the page. timeout is the usual limit of its route.
+func (g *Gateway) contextForCancel(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), cmp.Or(g.cancelTimeout, timeout))
+}
+
 // A cancelOutput has the status 200 if the work has ended, and 202 if it is still ending.
 type cancelOutput struct {
 	Status int
@@ -142,7 +150,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
+	ctx, stop := g.contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
 	in.Tree, in.Chain = in.WithTree, in.WithChain
 	c, err := g.newCancel(ctx, in.ID, in.Why)

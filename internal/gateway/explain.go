@@ -55,7 +55,6 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[Expl
 	if err == nil {
 		err = limitExplanation(ctx, client, x)
 	}
-	recordError(ctx, err)
 	switch {
 	case err == nil:
 		details, incomplete := detailReader(ctx, client).Read(ctx, x)

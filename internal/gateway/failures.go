@@ -74,7 +74,6 @@ func (g *Gateway) listFailures(ctx context.Context, in *api.FailureFilter) (*out
 		return nil, err
 	}
 	report, err := c.Report(ctx, q)
-	recordError(ctx, err)
 	return &output[Failures]{Failures{apiVersion, report}}, explainBatch(err)
 }
 
@@ -95,7 +94,6 @@ func (g *Gateway) retryFailures(w http.ResponseWriter, r *http.Request, in *retr
 		return err
 	}
 	result, err := c.Retry(g.withOrigin(ctx, c.Node, true), q, api.Me(ctx), retry)
-	recordError(ctx, err)
 	if err != nil {
 		return explainBatch(api.ExplainStart(err))
 	}

@@ -245,7 +245,7 @@ func checkFoundRun(ctx context.Context, in *runInput, a *answer) error {
 	if run.ID == in.mode.Run {
 		return api.IDReused()
 	}
-	if in.Unique == "" || !a.isReplay {
+	if in.mode.Unique == "" || !a.isReplay {
 		return nil
 	}
 	if run.Actor.Name != actorname.Canonical(in.Name) {

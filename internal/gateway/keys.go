@@ -17,9 +17,8 @@ import (
 const maxKeyBytes = 64 << 20
 
 // once returns the stored answer for an Idempotency-Key. If there is none, it calls run and stores its answer, unless
-// it is certain that the work has not begun. request is the hash from readArgument. A stored answer is marked as such
-// in the headers of w.
-func (g *Gateway) once(w http.ResponseWriter, id ownedKey, request [sha256.Size]byte, run func() (a *answer, mayHaveRun bool)) *answer {
+// it is certain that the work has not begun. request is the hash from readArgument.
+func (g *Gateway) once(id ownedKey, request [sha256.Size]byte, run func() (a *answer, mayHaveRun bool)) *answer {
 	first, err := g.keys.Begin(id, request, time.Now())
 	switch {
 	case errors.Is(err, errKeyReused):
@@ -30,8 +29,9 @@ func (g *Gateway) once(w http.ResponseWriter, id ownedKey, request [sha256.Size]
 	case err != nil:
 		return failure(web.Problemf(http.StatusTooManyRequests, codeBusy, "%d requests with an Idempotency-Key are running, which is the limit", g.keys.Max).WithRetry(1))
 	case first != nil:
-		w.Header().Set(headerReplayed, "true")
-		return first
+		kept := *first
+		kept.isKept = true
+		return &kept
 	}
 	// This answer is stored if run panics.
 	kept := failure(errors.New("the gateway has failed during the first request"))

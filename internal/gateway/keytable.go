@@ -6,6 +6,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/tandem-actors/tandem/identity"
 )
 
 // keyTTL is how long an answer is kept after the end of its request.
@@ -31,8 +33,11 @@ type keyTable struct {
 	kept  map[string]keyUsage // by owner
 }
 
-// An ownedKey is an Idempotency-Key. Each owner has keys of their own.
-type ownedKey struct{ Owner, Text string }
+// An ownedKey is an Idempotency-Key, or else the id that a client has chosen for a run. Each owner has keys of their own.
+type ownedKey struct {
+	Owner, Text string
+	Run         identity.UUID
+}
 
 // A keyUsage counts answers.
 type keyUsage struct{ count, bytes int }

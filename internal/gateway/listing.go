@@ -58,7 +58,6 @@ func (g *Gateway) listActiveJobs(ctx context.Context, in *listJobsInput) (*outpu
 		return nil, err
 	}
 	list, err := listing.Jobs(ctx, n, listing.Query{By: by, Limit: in.Limit})
-	recordError(ctx, err)
 	if err != nil {
 		return nil, api.Problem(err)
 	}

@@ -28,6 +28,7 @@ type answer struct {
 	link     string       // of a program that has failed
 	instance *string      // id of the entity's actor, or nil
 	isReplay bool         // an earlier request with the same key has started the run
+	isKept   bool         // this gateway has kept the answer to an earlier request with the same key
 }
 
 // failure returns the answer for an error that is not that of an actor.

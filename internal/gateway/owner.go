@@ -97,6 +97,7 @@ type CanceledWork struct {
 	API       string   `json:"api" enum:"v1"`
 	By        string   `json:"by" doc:"Whose work it was."`
 	Canceled  []string `json:"canceled" doc:"Ids of its requests and runs."`
+	Stopped   []string `json:"stopped,omitempty" doc:"What these are, for people, if the client may list that work."`
 	Canceller string   `json:"canceller" doc:"Who others see as the canceller."`
 	Ending    bool     `json:"ending,omitempty" doc:"Some of the work has not ended yet. The status is then 202."`
 }
@@ -115,16 +116,17 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
+	ctx, stop := g.contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
 	by, _ := cluster.Self(ctx)
 	client := runs.Client{Node: n, Kill: in.Kill, Wave: in.WaveID()}
 	ctx, end := client.BeginCancel(ctx, in.Reason, telemetry.ScopeOwner)
 	defer end()
 	stopped, err := g.stopOwner(ctx, client, in)
-	recordCanceled(ctx, stopped...)
-	recordError(ctx, err)
 	out := &cancelOwnerOutput{http.StatusOK, CanceledWork{API: apiVersion, By: in.By, Canceled: []string{}, Canceller: by.String()}}
+	if web.RequireOwner(ctx, in.By, tokens.Observe) == nil {
+		out.Body.Stopped = describeAll(stopped)
+	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded): // The work is canceled, but still cleans up.
 		out.Status, out.Body.Ending = http.StatusAccepted, true
@@ -134,7 +136,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 				j.Cancel(&cluster.Canceled{Canceller: by, Cause: in.reason(), Kill: in.Kill, Wave: canceltrace.From(ctx).ID()})
 			}
 		}
-		return nil, api.ProblemAt(lookup.GatewayCancel, err)
+		return nil, api.ProblemAt(lookup.GatewayCancel, err).WithStopped(out.Body.Stopped)
 	}
 	for _, t := range stopped {
 		out.Body.Canceled = append(out.Body.Canceled, job.ID(t.Opener, t.Context).String())

@@ -57,16 +57,11 @@ func (g *Gateway) lineageOf(ctx context.Context, n *cluster.Node, isQueued bool)
 	return lineage, nil
 }
 
-// linkToParent finds the ancestors of the work of c, if a job has sent it, and adds them to the spec of a run. For a
-// queued call it also sets c.queued, which the caller must close even after an error.
-func (c *call) linkToParent() (err error) {
-	mode := &c.in.mode
-	if mode.IsCall {
-		c.queued = c.tieToCaller()
-	}
-	c.lineage, err = c.g.lineageOf(c.to.j.Context(), c.node, mode.Queue)
-	if mode.Unattended > 0 {
-		c.work.Parent, c.work.Ancestors = parent.Last(c.lineage), c.lineage
+// findParent finds the ancestors of the work of s, if a job has sent it, and adds them to the spec of a run.
+func (s *start) findParent() (err error) {
+	s.lineage, err = s.g.lineageOf(s.j.Context(), s.node, s.in.mode.Queue)
+	if s.in.mode.Unattended > 0 {
+		s.work.Parent, s.work.Ancestors = parent.Last(s.lineage), s.lineage
 	}
 	return err
 }

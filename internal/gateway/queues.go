@@ -33,7 +33,6 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[Queues],
 	case errors.Is(err, queue.ErrNoQueue):
 		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint(release.Upgrade)
 	case err != nil:
-		recordError(ctx, err)
 		return nil, web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "%v", err).WithRetry(2).WithHint("ask an operator to run tandem check")
 	default:
 		return &output[Queues]{Queues{apiVersion, status}}, nil

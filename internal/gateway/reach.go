@@ -23,23 +23,23 @@ import (
 
 // This file has the requests of an owner's jobs that affect more work than they name; see [grant.ReachOf].
 
-// limitToReach keeps the new run of c from reading or changing work beyond the reach of the job that starts it.
-func (c *call) limitToReach(ctx context.Context) error {
+// limitToReach keeps the new run of s from reading or changing work beyond the reach of the job that starts it.
+func (s *start) limitToReach(ctx context.Context) error {
 	reach := grant.ReachOf(ctx)
 	if reach == "" {
 		return nil
 	}
-	if c.work.Replace {
-		c.work.Reach = reach
+	if s.work.Replace {
+		s.work.Reach = reach
 	}
-	granted, spec := grant.Of(ctx), &c.work.Spec
+	granted, spec := grant.Of(ctx), &s.work.Spec
 	check := func(id identity.UUID, withTree bool) error {
 		// The job may read a run that it has polled, but that says nothing about its descendants.
 		isChecked := granted.HasRun(id) && (!withTree || !granted.IsShared(id))
 		if id == (identity.UUID{}) || isChecked || granted.Lineage.Has(id) {
 			return nil
 		}
-		return runs.Client{Node: c.node}.CheckReachOfID(ctx, id, withTree)
+		return runs.Client{Node: s.node}.CheckReachOfID(ctx, id, withTree)
 	}
 	awaited := []identity.UUID{spec.After}
 	if spec.After == runopt.ListID(spec.AfterList) {

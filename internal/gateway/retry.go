@@ -56,7 +56,6 @@ func (g *Gateway) retryRun(w http.ResponseWriter, r *http.Request, id string) er
 		return err
 	}
 	repeat, isNew, err := batches.ClientOf(n).RetryRun(g.withOrigin(r.Context(), n, true), run, retry)
-	recordError(r.Context(), err)
 	if err != nil {
 		return explainBatch(api.ExplainStart(err))
 	}

@@ -37,14 +37,11 @@ const runHint = "a run keeps its argument as JSON, with bytes in base64, so it t
 // serveJob answers a request that runs a job. If the job has started a run, which may outlive the request, the answer
 // describes or follows that run.
 func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput) error {
-	n, err := g.ready()
+	s, err := g.beginStart(r.Context(), in, r.RemoteAddr)
 	if err != nil {
 		return refusal(err).problem
 	}
-	j, err := g.jobs.Begin(outlasting(r.Context()), n, job.Request{By: web.Caller(r.Context()), Actor: in.Name, Endpoint: in.wanted(), Client: r.RemoteAddr})
-	if err != nil {
-		return refusal(err).problem
-	}
+	j := s.j
 	in.acceptLogs()
 	to := g.newReply(w, in.Accept)
 	to.j = j
@@ -57,23 +54,18 @@ func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput)
 	w.Header().Set(headerContext, j.ID.String())
 	body := g.newBody(r.Context())
 	defer body.Free() // The memory reserved for the body also covers the answer, which may be as large.
-	c := &call{g: g, node: n, to: to, in: in}
+	c := &call{start: s, to: to}
 	defer func() { c.queued.close() }()
 	a := g.decodeAndRun(c, r, body)
 	body.Data = nil // Drop the argument now, because writing the answer may take long.
+	if a.isReplay || a.isKept {
+		to.stopHeartbeats()
+		w.Header().Set(headerReplayed, "true")
+	}
 	if a.run != nil {
 		body.Free()
 		recordRun(r.Context(), a.run.ID)
-		j.Close() // From here on, the job's id refers to the run.
-		if a.isReplay {
-			to.stopHeartbeats()
-			w.Header().Set(headerReplayed, "true")
-		}
-		run := *a.run
-		isOwn := !a.isReplay || in.Unique == "" // Another request may have started a unique run.
-		if isOwn {
-			run = api.CancelStarted(j.Context(), n, run, context.Cause(j.Context()), g.cfg.Logger)
-		}
+		run, isOwn := s.finish(a)
 		if !in.mode.Queue {
 			to.noteInstance(a.run.Actor)
 		}
@@ -101,7 +93,7 @@ func (g *Gateway) beginReader(ctx context.Context, n *cluster.Node) (*job.Job, e
 
 // asClient returns a context in which n acts in the name of the client of the request.
 func asClient(ctx context.Context, n *cluster.Node) context.Context {
-	if isInProcess(ctx) { // The client is n itself, and others see it as alice, not as alice@alice.
+	if ctx.Value(ownNodeKey{}) != nil { // The client is n itself, and others see it as alice, not as alice@alice.
 		return n.As(ctx, n.ID().Name, n.ID().UUID)
 	}
 	return n.As(ctx, web.Caller(ctx), identity.New())
@@ -172,14 +164,17 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	if err := c.watchLogs(); err != nil {
 		return refusal(err)
 	}
-	if err := c.linkToParent(); err != nil {
+	if in.mode.IsCall {
+		c.queued = c.tieToCaller()
+	}
+	if err := c.findParent(); err != nil {
 		return refusal(err)
 	}
 	switch {
 	case in.mode.Unattended > 0:
-		return c.startOnce(request)
+		return c.once(request, c.runJob)
 	case in.Key != "":
-		return g.once(to.w, ownedKey{Owner: keyOwner(to.j.Context()), Text: in.Key}, request, c.runJob)
+		return g.once(ownedKey{Owner: keyOwner(to.j.Context()), Text: in.Key}, request, c.runJob)
 	}
 	a, _ := c.runJob()
 	return a
@@ -224,7 +219,6 @@ func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body,
 
 // readArgument reads the argument of a request into b. If the request has a key or an id, it also returns a hash of
 // all that must be the same when the request is repeated. maxMessage is the size of the largest message of the cluster.
-// An empty JSON body becomes null.
 func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput, maxMessage int) (request [sha256.Size]byte, err error) {
 	limit, cost := b.g.cfg.MaxBody, int64(costJSON)
 	if isBinary(in.Type) { // The body becomes the message. JSON, in contrast, may shrink when encoded.
@@ -242,24 +236,31 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		return request, err
 	}
 	if in.Key != "" || in.mode.Run != (identity.UUID{}) {
-		request = in.hash(keyOwner(r.Context()), r.URL, b.Data)
+		request = in.hash(keyOwner(r.Context()), r.URL.Query(), b.Data)
 	}
 	switch in.Type {
 	case web.Bytes: // Bytes are passed on as they are.
 	case web.CBOR: // A pool converts CBOR to JSON, where one byte may become six.
 		err = b.Reserve(costBytes * int64(len(b.Data)+value.CBOR(b.Data).SizeAsJSON()))
 	default:
-		if len(bytes.TrimSpace(b.Data)) == 0 {
-			b.Data = []byte(value.Null)
-		} else if b.Data, err = value.TakeJSON(b.Data); err != nil {
-			err = upload.NotJSON(err)
-		}
+		err = b.takeJSON()
 	}
 	return request, err
 }
 
-// hash returns a hash of all that must be the same when owner repeats the request. Only that of a program needs its URL.
-func (in *runInput) hash(owner string, u *url.URL, body []byte) (request [sha256.Size]byte) {
+// takeJSON checks that b has JSON, and makes it compact. An empty body becomes null.
+func (b *body) takeJSON() (err error) {
+	if len(bytes.TrimSpace(b.Data)) == 0 {
+		b.Data = []byte(value.Null)
+	} else if b.Data, err = value.TakeJSON(b.Data); err != nil {
+		return upload.NotJSON(err)
+	}
+	return nil
+}
+
+// hash returns a hash of all that must be the same when owner repeats the request. Only that of a program needs its query,
+// which hash changes.
+func (in *runInput) hash(owner string, query url.Values, body []byte) (request [sha256.Size]byte) {
 	hash := sha256.New()
 	// A write to a hash never fails.
 	if in.Key == "" { // Unlike keys, ids are common to all owners.
@@ -267,7 +268,6 @@ func (in *runInput) hash(owner string, u *url.URL, body []byte) (request [sha256
 	}
 	_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.mode.Unattended > 0)
 	if in.program != nil {
-		query := u.Query()
 		query.Del(api.ParamOrdered)
 		query.Del(api.ParamBackground)
 		query.Del(api.ParamExtras)

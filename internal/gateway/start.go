@@ -3,31 +3,56 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// startOnce starts the run of c, unless its key or its id has one. request is the hash from readArgument.
-func (c *call) startOnce(request journal.Hash) *answer {
-	in, ctx := c.in, c.to.j.Context()
-	if in.Key != "" {
-		c.work.SetKey(keyOwner(ctx), in.Key, request)
-	} else if in.mode.Run != (identity.UUID{}) {
-		c.work.SetID(in.mode.Run, request, in.mode.Queue)
+// A start is the part of a request for work that does not depend on HTTP. The routes and [Local.Queue] share it.
+type start struct {
+	g       *Gateway
+	node    *cluster.Node
+	j       *job.Job // It lets the request count for the limits, and the cancel of its owner's work find it.
+	in      *runInput
+	work    job.Work
+	lineage journal.Lineage // of the job that has sent the request
+}
+
+// beginStart admits the request of ctx from the address client. The caller must close its job.
+func (g *Gateway) beginStart(ctx context.Context, in *runInput, client string) (*start, error) {
+	n, err := g.ready()
+	if err != nil {
+		return nil, err
 	}
-	if err := c.limitToReach(ctx); err != nil {
+	j, err := g.jobs.Begin(outlasting(ctx), n, job.Request{By: web.Caller(ctx), Actor: in.Name, Endpoint: in.wanted(), Client: client})
+	return &start{g: g, node: n, j: j, in: in}, err
+}
+
+// once calls begin to start the run, unless its key or its id has one. request is the result of [runInput.hash]. begin
+// reports whether its answer is final; see answerStart.
+func (s *start) once(request journal.Hash, begin func() (*answer, bool)) *answer {
+	in, ctx := s.in, s.j.Context()
+	if in.Key != "" {
+		s.work.SetKey(keyOwner(ctx), in.Key, request)
+	} else if in.mode.Run != (identity.UUID{}) {
+		s.work.SetID(in.mode.Run, request, in.mode.Queue)
+	}
+	if err := s.limitToReach(ctx); err != nil {
 		return refusal(err)
 	}
-	c.work.HideResults = awaitsUnreadable(grant.Narrow(ctx), &c.work.Spec)
-	a := c.findOrStart(ctx)
+	s.work.HideResults = awaitsUnreadable(grant.Narrow(ctx), &s.work.Spec)
+	a := s.findOrStart(ctx, begin)
 	switch {
 	case a.problem == nil:
 		if err := checkFoundRun(ctx, in, a); err != nil {
@@ -43,20 +68,23 @@ func (c *call) startOnce(request journal.Hash) *answer {
 
 // findOrStart answers with the run that has the key of the work, through whichever gateway, or else starts it. It first
 // refuses a chosen id that could start a second run.
-func (c *call) findOrStart(ctx context.Context) *answer {
-	if err := c.in.mode.CheckID(ctx, c.node); err != nil {
+func (s *start) findOrStart(ctx context.Context, begin func() (*answer, bool)) *answer {
+	if err := s.in.mode.CheckID(ctx, s.node); err != nil {
 		return refusal(err)
 	}
-	if j := c.g.jobs.Find(c.in.mode.Run.String()); j != nil && job.Owner(j.By) != api.Me(ctx) { // No registrar knows that id yet.
+	if j := s.g.jobs.Find(s.in.mode.Run.String()); j != nil && job.Owner(j.By) != api.Me(ctx) { // No registrar knows that id yet.
 		return refusal(api.IDReused())
 	}
-	if c.work.Key == (journal.Hash{}) {
-		a, _ := c.runJob()
+	if s.work.Key == (journal.Hash{}) {
+		a, _ := begin()
 		return a
 	}
-	key := ownedKey{Owner: keyOwner(ctx), Text: cmp.Or(c.in.Key, "\x00"+c.in.mode.Run.String())} // No header has a zero byte.
-	first := c.g.keys.Kept(key, c.work.Request, time.Now())
-	run, ok, err := runs.Starter{Node: c.node}.Repeated(ctx, c.in.Name, c.work.Spec)
+	key := ownedKey{Owner: keyOwner(ctx), Text: s.in.Key}
+	if key.Text == "" {
+		key.Run = s.in.mode.Run
+	}
+	first := s.g.keys.Kept(key, s.work.Request, time.Now())
+	run, ok, err := runs.Starter{Node: s.node}.Repeated(ctx, s.in.Name, s.work.Spec)
 	if err != nil {
 		return failure(api.ExplainStart(err))
 	}
@@ -65,46 +93,44 @@ func (c *call) findOrStart(ctx context.Context) *answer {
 	if ok && !startFailed {
 		return &answer{run: &run, isReplay: true}
 	}
-	a := c.g.once(c.to.w, key, c.work.Request, c.runJob)
+	a := s.g.once(key, s.work.Request, begin)
 	if a.run == nil {
 		return a
 	}
 	// The answer may be one that this gateway has kept, of which the dispatcher hears nothing.
-	if err := (runs.Starter{Node: c.node}).Share(ctx, a.run, &c.work.Spec); err != nil {
+	if err := (runs.Starter{Node: s.node}).Share(ctx, a.run, &s.work.Spec); err != nil {
 		return failure(api.ExplainStart(err))
 	}
 	return a
 }
 
-// startRun makes the job a run, with the id that the client has chosen, or else with that of the job. For the results,
-// see answerStart.
-func (c *call) startRun(ctx context.Context) (a *answer, isFinal bool) {
-	j := c.to.j
-	id := cmp.Or(c.in.mode.Run, j.ID)
-	if id != j.ID {
-		ctx = c.node.As(ctx, j.By, id)
+// finish closes the job of a request whose answer a has a run, and passes on a cancel that has crossed the start. It returns
+// the run after that, and whether it is the request's own. Another request may have started a unique run.
+func (s *start) finish(a *answer) (_ journal.Run, isOwn bool) {
+	s.j.Close() // From here on, the job's id refers to the run.
+	if a.isReplay && s.in.mode.Unique != "" {
+		return *a.run, false
 	}
-	run, end := runs.Starter{Node: c.node}.StartJob(ctx, j, c.work)
-	return c.answerStart(ctx, id, &run, &end)
+	return api.CancelStarted(s.j.Context(), s.node, *a.run, context.Cause(s.j.Context()), s.g.cfg.Logger), true
 }
 
-// queueRun adds the job to the queue. It goes on if the client disconnects, so that a cancel finds the run.
+// queue adds the job to the queue. It goes on if the client disconnects, so that a cancel finds the run.
 // The run does not get the id of the job, because that is in use on this node, which may be the one that gets the run.
-func (c *call) queueRun() (a *answer, isFinal bool) {
-	id, j := cmp.Or(c.in.mode.Run, identity.New()), c.to.j
-	ctx := c.g.withOrigin(context.WithoutCancel(j.Context()), c.node, true)
-	ctx, stop := context.WithTimeout(c.node.As(ctx, j.By, id), endTimeout)
+func (s *start) queue() (a *answer, isFinal bool) {
+	id, j := cmp.Or(s.in.mode.Run, identity.New()), s.j
+	ctx := s.g.withOrigin(context.WithoutCancel(j.Context()), s.node, true)
+	ctx, stop := context.WithTimeout(s.node.As(ctx, j.By, id), endTimeout)
 	defer stop()
 	// Repeats through a closed node cannot succeed, and at a shared port they would hold up the stop of the server.
-	defer context.AfterFunc(c.g.closed, stop)()
-	if c.in.mode.Run == id && !c.work.BypassesQueue(c.in.Name) { // With its id, the client can repeat the start at another server.
+	defer context.AfterFunc(s.g.closed, stop)()
+	if s.in.mode.Run == id && !s.work.BypassesQueue(s.in.Name) { // With its id, the client can repeat the start at another server.
 		watched, unwatch := untilTrouble(ctx)
 		defer unwatch()
 		ctx = watched
 	}
-	run, end := runs.Starter{Node: c.node, Gateway: c.node.ID().Node.Name}.QueueJob(ctx, c.work)
-	a, isFinal = c.answerStart(ctx, id, &run, &end)
-	isFull := end.Code == job.CodeBusy && !c.work.BypassesQueue(c.in.Name)
+	run, end := runs.Starter{Node: s.node, Gateway: s.node.ID().Node.Name}.QueueJob(ctx, s.work)
+	a, isFinal = s.answerStart(ctx, id, &run, &end)
+	isFull := end.Code == job.CodeBusy && !s.work.BypassesQueue(s.in.Name)
 	if a.problem != nil && isFull && grant.Of(j.Context()) == nil {
 		a.problem.ErrorType = typeQueueFull
 	}
@@ -118,26 +144,26 @@ const typeQueueFull = "queue_full"
 
 // answerStart returns the answer to the start of the run id. If the start has failed and the run may exist, the answer
 // names it and says how to repeat the request. Unless the answer is final, a repeat must ask the cluster again.
-func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.Run, end *job.End) (a *answer, isFinal bool) {
+func (s *start) answerStart(ctx context.Context, id identity.UUID, run *journal.Run, end *job.End) (a *answer, isFinal bool) {
 	if end.Err == nil {
 		return &answer{run: run, isReplay: run.ID != id}, true
 	}
-	a = c.failed(end)
+	a = &answer{problem: s.problemOf(end)}
 	if !end.MayHaveBegun {
 		return a, false
 	}
 	a.problem.Instance = id.String()
-	if c.in.mode.Run == (identity.UUID{}) { // A chosen id may be that of another run.
+	if s.in.mode.Run == (identity.UUID{}) { // A chosen id may be that of another run.
 		recordRun(ctx, id)
 	}
-	isFinal = c.in.Key != "" && !slices.Contains(interruptions, end.Code)
+	isFinal = s.in.Key != "" && !slices.Contains(interruptions, end.Code)
 	if end.Code != job.CodeLinkLost {
 		return a, isFinal
 	}
 	switch {
-	case c.in.Key != "" || c.in.mode.Run != identity.UUID{}:
+	case s.in.Key != "" || s.in.mode.Run != identity.UUID{}:
 		a.problem.Hint = "repeat the same request; it starts the run only if that does not exist"
-	case c.in.mode.Queue && !c.work.BypassesQueue(c.in.Name) && grant.Narrow(ctx) == nil:
+	case s.in.mode.Queue && !s.work.BypassesQueue(s.in.Name) && grant.Narrow(ctx) == nil:
 		a.problem.Hint = fmt.Sprintf("repeat the request with run=%v in its query; it starts the run only if that does not exist", id)
 	default:
 		a.problem.Hint += "; a start with an Idempotency-Key can always be repeated"
@@ -147,3 +173,25 @@ func (c *call) answerStart(ctx context.Context, id identity.UUID, run *journal.R
 
 // interruptions are the ends of a start that say nothing about its work. They must not block its key.
 var interruptions = []job.Code{job.CodeLinkLost, job.CodeGone, job.CodeStopping, job.CodeDeadline}
+
+// problemOf returns the problem with a job that has failed. It tells of refusals in the words of the request.
+func (s *start) problemOf(end *job.End) *web.Problem {
+	in := s.in
+	if p := s.blameServer(end); p != nil {
+		return p
+	}
+	p := api.ProblemOfJob(s.j.Context(), end)
+	p.Link = api.LinkOfJob(s.j.Context(), end, s.j.ID)
+	switch isWrongKind := !end.MayHaveBegun && errors.Is(end.Err, cluster.ErrWrongKind); {
+	case isWrongKind && s.work.Expect == job.OnlyCBOR:
+		p = api.NotBegun(streamsError(in, http.StatusUnsupportedMediaType).WithHint("send JSON"))
+	case isWrongKind && s.work.Expect == job.OnlyTask:
+		p = api.NotBegun(web.Problemf(http.StatusUnprocessableEntity, string(job.CodeNoStream), "%s takes no input stream", s.j).
+			WithHint("leave out input=body, and the body is its argument"))
+	case in.program != nil && end.Code == job.CodeEndpointNotFound && !end.MayHaveBegun:
+		p.Detail = fmt.Sprintf("%s is no pool of programs, or has no endpoint %q", in.Name, cmp.Or(in.Endpoint, job.DefaultEndpoint))
+	case in.program != nil && end.Code == job.CodeArgument:
+		p.Hint = ""
+	}
+	return p
+}

@@ -40,14 +40,14 @@ func untilTrouble(ctx context.Context) (_ context.Context, stop func()) {
 
 // blameServer returns the problem for a refusal that may be due to the trouble of this server, or else nil. A server that
 // is cut off does not know the actors of the machines that have left it.
-func (c *call) blameServer(end *job.End) *web.Problem {
-	why := c.g.cfg.Fitness.Trouble()
+func (s *start) blameServer(end *job.End) *web.Problem {
+	why := s.g.cfg.Fitness.Trouble()
 	if why == nil || end.MayHaveBegun {
 		return nil
 	}
 	isOutage := end.Code == job.CodeUnreachable || end.Code == job.CodeNoDispatcher || end.Code == job.CodeStopping
-	if end.Code == job.CodeActorNotFound || isOutage && web.MayLeave(c.to.j.Context()) {
-		return web.CannotServe(fmt.Errorf("it reaches no actor %q, and %w", c.in.Name, why))
+	if end.Code == job.CodeActorNotFound || isOutage && web.MayLeave(s.j.Context()) {
+		return web.CannotServe(fmt.Errorf("it reaches no actor %q, and %w", s.in.Name, why))
 	}
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -84,7 +86,7 @@ var problems = [...]struct {
 
 	// The node that has the work is out of tasks, or does not answer.
 	{GatewayRun | GatewayBatch, isBusy, http.StatusTooManyRequests, "busy", 1, ""},
-	{GatewayRun | GatewayBatch, isSilent, http.StatusBadGateway, "unreachable", 0, "GET /v1/runs shows such runs in the state unknown until their end is known"},
+	{GatewayRun | GatewayBatch, isSilent, http.StatusBadGateway, "unreachable", 0, ""},
 	{GatewayRun | GatewayBatch, isLinkLost, http.StatusBadGateway, "link-lost", 1, "the run goes on if its node is alive; try again, or ask GET /v1/runs/ID"},
 	{GatewayCancel, isLinkLost, http.StatusServiceUnavailable, CodeInDoubt, 1, HintCancelAgain},
 	{GatewayCancel | RegistrarCancel, isUnreachable, http.StatusServiceUnavailable, CodeInDoubt, 1, HintCancelAgain},
@@ -105,7 +107,11 @@ func (r Route) Problem(err error) *web.Problem {
 	}
 	for _, row := range &problems {
 		if row.routes&r != 0 && row.fits(err) {
-			return web.Problemf(row.status, row.code, "%v", err).WithHint(row.hint).WithRetry(row.retry)
+			hint := row.hint
+			if silent, ok := errors.AsType[*runs.SilentError](err); ok {
+				hint = queue.HintSettle(silent.Node)
+			}
+			return web.Problemf(row.status, row.code, "%v", err).WithHint(hint).WithRetry(row.retry)
 		}
 	}
 	return nil

@@ -81,8 +81,8 @@ func explainBatchProblem(err error) error {
 		return cli.Errorf(cli.Unreachable, "check --gateway, and repeat the command", "%w", classifiedError{err, cluster.ErrUnreachable})
 	case errors.As(err, new(*client.ConnectionError)):
 		return explainRead(err)
-	case !ok: // An in-process gateway returns the errors of the cluster as they are.
-		return ExplainBatch(err)
+	case !ok:
+		return err
 	case p.Code == "no-operation": // Its status 404 must not pass for a batch or a schedule that does not exist.
 		return unknownRequest(err)
 	case p.Code == lookup.CodeBatchNotFound:

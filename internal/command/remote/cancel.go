@@ -1,18 +1,17 @@
 package remote
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -21,8 +20,6 @@ const CancelTimeout = time.Minute
 
 // ErrNoMatch is matched by the error of a cancel whose target names nothing that the user may cancel.
 var ErrNoMatch = errors.New("the target of the cancel matches nothing")
-
-const hintNodes = "try again in a moment; see which nodes are up with: tandem nodes"
 
 // Canceled says what a cancel of actors, or of the work of an owner, has done. It may come with an error.
 type Canceled struct {
@@ -34,20 +31,30 @@ type Canceled struct {
 func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (Canceled, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, CancelTimeout)
 	defer stop()
-	var result Canceled
-	answer, err := c.gw.CancelActor(gateway.CollectCanceled(ctx, &result.What), name, all, why)
+	answer, err := c.gw.CancelActor(ctx, name, all, why)
 	// A token that may not cancel actors may still cancel its owner's work with such an id or label.
 	if code := GatewayCode(err); code == cli.NotFound || code == cli.Permission {
-		return result, classifiedError{ExplainGateway(err), ErrNoMatch}
+		return Canceled{}, classifiedError{ExplainGateway(err), ErrNoMatch}
 	}
 	if err != nil {
-		return result, ExplainGateway(err)
+		return canceledBefore(err), ExplainGateway(err)
 	}
-	result.Others = answer.Others
+	result := Canceled{What: answer.All, Others: answer.Others}
+	if !all {
+		result.What = []string{answer.Canceled}
+	}
 	if !c.gw.IsInProcess() { // The token has decided the name of the canceller, so the user is told.
-		result.What = []string{cmp.Or(strings.Join(answer.All, ", "), answer.Canceled) + " as " + answer.Canceller}
+		result.What = []string{strings.Join(result.What, ", ") + " as " + answer.Canceller}
 	}
 	return result, nil
+}
+
+// canceledBefore returns what a cancel has done although it has failed with err.
+func canceledBefore(err error) Canceled {
+	if p, ok := errors.AsType[*web.Problem](err); ok {
+		return Canceled{What: p.Stopped}
+	}
+	return Canceled{}
 }
 
 // CancelActor first looks for the actor, because the error of the cancel alone does not tell a misspelled name, or a
@@ -64,7 +71,7 @@ func (c *joined) CancelActor(ctx context.Context, name string, all bool, why gat
 		return Canceled{}, err
 	}
 	result, err := c.viaGateway.CancelActor(ctx, name, all, why)
-	if errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrUnreachable) {
+	if hasCode(err, job.CodeActorNotFound) || hasCode(err, job.CodeUnreachable) {
 		err = cli.Errorf(cli.NotFound, HintNames, "%w", err)
 	}
 	return result, err
@@ -78,72 +85,44 @@ func (c viaGateway) CancelID(ctx context.Context, id string, why gateway.Why) (r
 		hintKill += " --tree"
 	}
 	hintKill += " --kill"
-	stillEnding := cli.Errorf(cli.Timeout, hintKill, "%s is canceled, but has not ended yet", id)
-	ctx, stop := c.withCancelTimeout(ctx, stillEnding)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, CancelTimeout)
 	defer stop()
 	answer, err := c.gw.CancelRun(ctx, id, why)
 	switch {
 	case err == nil:
 		return answer.Result(), nil
 	case gateway.IsEnding(err):
-		err = stillEnding
-	case errors.Is(err, context.DeadlineExceeded) && !c.gw.IsInProcess(): // A gateway answers only when the work has ended.
+		err = cli.Errorf(cli.Timeout, hintKill, "%s is canceled, but has not ended yet", id)
+	case errors.Is(err, context.DeadlineExceeded): // A gateway answers only when the work has ended.
 		err = cli.Errorf(cli.Timeout, hintKill, "%s has not ended yet, or the gateway does not answer", id)
+	case why.Tree && hasCode(err, job.CodeArgument): // A batch or an actor has no tree.
+		err = cli.Errorf(cli.Usage, "leave out --tree and --chain", "%w", err)
+	case GatewayCode(err) == cli.NotFound:
+		hint := "see how it ended with: tandem explain " + id + "; or what runs with: tandem ps"
+		err = cli.Errorf(cli.NotFound, hint, "%w", classifiedError{err, ErrNoMatch})
 	default:
-		err = c.explainCancelID(id, why.Tree, err)
+		err = ExplainGateway(err)
 	}
 	return runs.Stopped{}, err
 }
 
-// explainCancelID gives the error of a cancel of id an exit code and a hint.
-func (c viaGateway) explainCancelID(id string, isTree bool, err error) error {
-	isWrongKind := hasCode(err, job.CodeArgument) || job.CodeOf(err, identity.ActorID{}) == job.CodeArgument
-	switch {
-	case isTree && isWrongKind: // A batch or an actor has no tree.
-		return cli.Errorf(cli.Usage, "leave out --tree and --chain", "%w", err)
-	case errors.As(err, new(gateway.FoundError)), errors.As(err, new(*journal.AmbiguousError)):
-		return ExplainRun(err)
-	case GatewayCode(err) == cli.NotFound, errors.Is(err, cluster.ErrNotFound):
-		hint := "see how it ended with: tandem explain " + id + "; or what runs with: tandem ps"
-		return cli.Errorf(cli.NotFound, hint, "%w", classifiedError{err, ErrNoMatch})
-	case errors.Is(err, cluster.ErrUnreachable):
-		return cli.Errorf(cli.Unreachable, hintNodes, "%w", err)
-	}
-	return ExplainGateway(err)
-}
-
 func (c viaGateway) CancelOwner(ctx context.Context, owner string, why gateway.Why) (Canceled, error) {
-	hintKill := "end it at once with: " + cli.Line("tandem cancel --kill --by", owner)
-	stillEnding := cli.Errorf(cli.Timeout, hintKill, "the work of %s is canceled, but has not ended yet", owner)
-	ctx, stop := c.withCancelTimeout(ctx, stillEnding)
+	ctx, stop := withGatewayTimeout(ctx, c.gw, CancelTimeout)
 	defer stop()
-	var result Canceled
-	answer, err := c.gw.CancelOwner(gateway.CollectCanceled(ctx, &result.What), owner, why)
-	switch {
-	case errors.As(err, new(*runs.SilentError)):
-		return result, ExplainRun(err)
-	case errors.Is(err, cluster.ErrUnreachable):
-		return result, cli.Errorf(cli.Unreachable, hintNodes, "%w", err)
-	case err != nil:
-		return result, ExplainGateway(err)
+	answer, err := c.gw.CancelOwner(ctx, owner, why)
+	if err != nil {
+		return canceledBefore(err), ExplainGateway(err)
 	}
-	result.IsAccepted = true
-	if !c.gw.IsInProcess() { // Over HTTP, only the ids are known.
+	result := Canceled{What: answer.Stopped, IsAccepted: true}
+	if !c.gw.IsInProcess() { // The token has decided the name of the canceller, and may not be allowed to see more than ids.
+		result.What = nil
 		for _, id := range answer.Canceled {
 			result.What = append(result.What, id+" as "+answer.Canceller)
 		}
 	}
 	if answer.Ending {
-		return result, stillEnding
+		hintKill := "end it at once with: " + cli.Line("tandem cancel --kill --by", owner)
+		return result, cli.Errorf(cli.Timeout, hintKill, "the work of %s is canceled, but has not ended yet", owner)
 	}
 	return result, nil
-}
-
-// withCancelTimeout limits the wait for the end of canceled work. Only in-process is stillEnding the cause of the
-// timeout, because a gateway elsewhere may never have received the request.
-func (c viaGateway) withCancelTimeout(ctx context.Context, stillEnding error) (context.Context, context.CancelFunc) {
-	if c.gw.IsInProcess() {
-		return context.WithTimeoutCause(ctx, CancelTimeout, stillEnding)
-	}
-	return context.WithTimeout(ctx, CancelTimeout)
 }

@@ -45,6 +45,14 @@ func ExplainGateway(err error) error {
 	switch p.Code {
 	case "token":
 		hint = "give --token-file or $TANDEM_TOKEN_FILE a file with your token, or set $TANDEM_TOKEN"
+	case "run-not-found":
+		hint = hintRuns
+	case string(job.CodeLinkLost):
+		hint = hintUnconfirmed
+	case string(job.CodeNoQueue):
+		hint = hintNoManager
+	case string(job.CodeNoDispatcher):
+		return cli.Errorf(cli.Unreachable, "tandem check says why", "%w", err)
 	case "ambiguous":
 		hint = HintDigits
 	case "no-operation":

@@ -7,10 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -168,15 +166,5 @@ func (c viaGateway) CancelBatch(ctx context.Context, batch identity.UUID, reason
 
 func (c viaGateway) Explain(ctx context.Context, id string) (*gateway.Explained, error) {
 	x, err := c.gw.Explain(ctx, id)
-	switch {
-	case errors.Is(err, cluster.ErrMisuse):
-		err = cli.Errorf(cli.Usage, HintDigits, "%w", err)
-	case errors.Is(err, cluster.ErrNotFound) && errors.Is(err, cluster.ErrUnreachable):
-		err = cli.Errorf(cli.Unreachable, "try again in a moment", "%w", err)
-	case errors.Is(err, cluster.ErrNotFound):
-		err = cli.Errorf(cli.NotFound, "logs and traces go further back", "%w", err)
-	case errors.Is(err, cluster.ErrUnreachable):
-		err = cli.Errorf(cli.Unreachable, "ask a registrar by HTTP, with --registrar or $REGISTRAR_ADDR", "%w", err)
-	}
 	return x, ExplainGateway(err)
 }

@@ -22,7 +22,7 @@ import (
 // joined is a [Cluster] of which the command is a node. It sends its requests to a gateway in its own process.
 //
 // It overrides the methods for which the HTTP API would behave differently:
-//   - Jobs and the output of runs are streams, which that gateway cannot serve.
+//   - Jobs and the output of runs are streams, which a gateway would copy into frames.
 //   - The routes for a run or a batch first look up its id at a registrar. The command must be able to feed, follow and
 //     cancel its own runs while none answers.
 //   - JSON omits fields of a run that say how to reach it: whether the queue has it, and whether its node is silent.
@@ -42,7 +42,7 @@ type joined struct {
 
 // Joined returns the cluster that n has joined. Jobs run in the name of n.
 func Joined(n *cluster.Node) Cluster {
-	return &joined{viaGateway: viaGateway{client.InProcess(n)}, node: n, runs: runs.Client{Node: n, Me: job.Owner(n.ID().Name)}}
+	return &joined{viaGateway: viaGateway{client.InProcess(gateway.ForCommand(n, CancelTimeout))}, node: n, runs: runs.Client{Node: n, Me: job.Owner(n.ID().Name)}}
 }
 
 func (c *joined) List(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {

@@ -58,7 +58,7 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 		exit = cli.Unreachable
 		hint = h.unreachable
 	case job.CodeNoQueue:
-		refusal, hint = Absent, "start a node of this release with: tandem start"
+		refusal, hint = Absent, hintNoManager
 	case job.CodeOldRegistrars:
 		refusal, hint = Denied, "nothing was queued; "+release.Upgrade
 	case job.CodeNoDispatcher:

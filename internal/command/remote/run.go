@@ -202,6 +202,11 @@ func isUnreachable(err error) bool {
 	return errors.As(err, new(*cluster.LinkLost)) || errors.Is(err, cluster.ErrUnreachable)
 }
 
+const (
+	hintRuns      = "list the runs with: tandem runs"
+	hintNoManager = "start a node of this release with: tandem start"
+)
+
 // HintDigits is the hint for an id that several things have.
 const HintDigits = "give more digits; the last ones differ most, since ids begin with the time"
 
@@ -220,11 +225,11 @@ func ExplainRun(err error) error {
 	case errors.As(err, new(*cli.Error)): // It has them already.
 		return err
 	case errors.As(err, new(*runs.UnknownError)):
-		return cli.Errorf(cli.NotFound, "list the runs with: tandem runs", "%w", err)
+		return cli.Errorf(cli.NotFound, hintRuns, "%w", err)
 	case errors.As(err, new(*journal.AmbiguousError)):
 		return cli.Errorf(cli.Usage, HintDigits, "%w", err)
 	case errors.Is(err, runs.ErrNoManager):
-		return cli.Errorf(cli.Failed, "start a node of this release with: tandem start", "%w", err)
+		return cli.Errorf(cli.Failed, hintNoManager, "%w", err)
 	case errors.As(err, &silent):
 		return cli.Errorf(cli.Unreachable, queue.HintSettle(silent.Node), "%w", err)
 	case isUnreachable(err), errors.As(err, new(*runs.UnconfirmedError)):

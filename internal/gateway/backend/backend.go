@@ -34,7 +34,7 @@ const answerTimeout = 20 * time.Second
 func Attach(n *cluster.Node) error {
 	return n.Internal(door.Key{}).AttachBackends(func(mayWait context.Context, isForMachines bool) runapi.Backend {
 		local := gateway.ForPrograms(mayWait, n)
-		return nodeBackend{Backend{client.ForPrograms(local), local}, n, isForMachines}
+		return nodeBackend{Backend{client.InProcess(local), local}, n, isForMachines}
 	})
 }
 
@@ -80,14 +80,14 @@ func isAboutOwner(op runapi.Op) bool { return op == runapi.List || op.IsAboutSch
 // the token of Gateway allows.
 type Backend struct {
 	Gateway *client.Client
-	local   *gateway.Programs // Nil unless Gateway is in this process.
+	local   *gateway.Local // Nil unless Gateway is in this process.
 }
 
 // A try is one request on its way.
 type try struct {
 	runapi.Request
 	gw    *client.Client
-	local *gateway.Programs // It may be nil.
+	local *gateway.Local // It may be nil.
 }
 
 // Try implements [runapi.Backend].
@@ -167,14 +167,19 @@ func (t *try) header(ctx context.Context) http.Header {
 	if t.IsBytes {
 		h.Set("Content-Type", web.Bytes)
 	}
-	if key := t.Options.IdempotencyKey; key != "" {
-		// A header cannot hold every text. Plain keys stay as they are, so that other clients can repeat them.
-		if strings.Contains(key, "%") || identity.CheckName(key) != nil {
-			key = url.PathEscape(key)
-		}
+	if key := t.key(); key != "" {
 		h.Set("Idempotency-Key", key)
 	}
 	return h
+}
+
+// key returns the idempotency key as a header can hold it. Plain keys stay as they are, so that other clients can repeat them.
+func (t *try) key() string {
+	key := t.Options.IdempotencyKey
+	if key != "" && (strings.Contains(key, "%") || identity.CheckName(key) != nil) {
+		return url.PathEscape(key)
+	}
+	return key
 }
 
 // isFor reports whether a run or a schedule with that owner, actor and endpoint is one that the request may see.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -28,12 +29,12 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 	if spec.BypassesQueue(t.Actor) { // Queue promises a stored run. This option needs the queue, and changes nothing else.
 		spec.Retries = new(0)
 	}
+	var run journal.Run
 	if t.local != nil {
-		if isDone, err := t.local.TryQueue(ctx, &t.Request, spec); isDone {
-			return runapi.Answer{Run: t.Run}, err
-		}
+		run, err = t.local.Queue(ctx, gateway.NewRun{Sender: t.Sender, ID: t.Run, Actor: t.Actor, Spec: spec, Key: t.key(), Body: client.BodyOf(&spec)})
+	} else {
+		run, err = t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
 	}
-	run, err := t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
 	if err == nil && run.ID != t.Run && !t.isFor(run.By, run.Actor.Name, run.Endpoint) { // Its result may have another type.
 		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"
 		return runapi.Fail(runapi.Misuse, text, run.ID, run.Actor.Name, run.Endpoint), nil

@@ -112,6 +112,15 @@ func (b *Body) Load(w http.ResponseWriter, r *http.Request, limit, cost int64) (
 	return b.meter(int64(len(b.Data)), cost)
 }
 
+// Take is like [Body.Load] for a body that is in memory.
+func (b *Body) Take(data []byte, limit, cost int64) error {
+	if int64(len(data)) > limit {
+		return tooLargeError(limit)
+	}
+	b.Data = data
+	return b.meter(int64(len(data)), cost)
+}
+
 // tooLargeError returns the problem for a body of more than limit bytes.
 func tooLargeError(limit int64) error {
 	return web.Problemf(http.StatusRequestEntityTooLarge, "too-large", "the body has more than %d bytes", limit).WithLimit(limit).

@@ -20,7 +20,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -76,11 +75,8 @@ func New(addr, claim string) (*Client, error) {
 	}, nil
 }
 
-// InProcess returns a client of a gateway in this process, which acts as the node n. It cannot open streams. Its errors
-// are problems, or the errors of n as they are. It need not be closed.
-func InProcess(n *cluster.Node) *Client {
-	return &Client{base: "http://in-process", inProcess: gateway.InProcess(n)}
-}
+// InProcess returns a client of l. It need not be closed.
+func InProcess(l *gateway.Local) *Client { return &Client{base: "http://in-process", inProcess: l} }
 
 // IsInProcess reports whether the gateway is a part of this process.
 func (c *Client) IsInProcess() bool { return c.inProcess != nil }

@@ -15,11 +15,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
-// ForPrograms returns a client of p. It need not be closed.
-func ForPrograms(p *gateway.Programs) *Client {
-	return &Client{base: "http://in-process", inProcess: p}
-}
-
 // headerKey is the context key of [WithHeader].
 type headerKey struct{}
 
@@ -42,7 +37,7 @@ const (
 	afterPageTime = 5 * time.Second
 )
 
-// ReadAfter returns the next lines of what a run has waited for. Only a client from [ForPrograms] can do that.
+// ReadAfter returns the next lines of what a run has waited for. Only a client of [gateway.ForPrograms] can do that.
 func (c *Client) ReadAfter(ctx context.Context, a *attempt.Awaited, part string, from int) (page []byte, _ error) {
 	query := url.Values{"awaited": {string(must.Get(json.Marshal(a)))}, "part": {part}, "from": {strconv.Itoa(from)}}
 	resp, _, err := c.send(ctx, request{method: http.MethodGet, path: attempt.AfterPath, query: query})

@@ -10,10 +10,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 )
 
-// program returns the body of the request for the program of spec. JSON would replace bytes that are not UTF-8, so
-// members with such bytes go as base64.
-func program(spec job.Spec) []byte {
+// BodyOf returns the body of the request for spec. JSON would replace bytes that are not UTF-8, so members of a program
+// with such bytes go as base64.
+func BodyOf(spec *job.Spec) []byte {
 	p := spec.Program
+	if p == nil {
+		return spec.Arg
+	}
 	body := gateway.Program{Input: !spec.NoInput, Merge: p.Merge, Env: p.Env, Dir: p.Dir, Files: p.Files, Fetch: p.Fetch}
 	if slices.ContainsFunc(p.Args, func(arg []byte) bool { return !utf8.Valid(arg) }) {
 		body.ArgsBase64 = p.Args

@@ -14,7 +14,7 @@ func TestProgram_usesBase64OnlyWhereItMust(t *testing.T) {
 		`{"fetch":["a"],"dir_base64":"6Q=="}`:        {Dir: "\xe9", Fetch: []string{"a"}},
 		`{"env_base64":{"A":"6Q==","B":"YQ=="}}`:     {Env: map[string]string{"A": "\xe9", "B": "a"}},
 	} {
-		if got := program(job.Spec{Program: &args, NoInput: true}); string(got) != want {
+		if got := BodyOf(&job.Spec{Program: &args, NoInput: true}); string(got) != want {
 			t.Errorf("the body is %s, want %s", got, want)
 		}
 	}

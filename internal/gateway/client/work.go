@@ -135,12 +135,11 @@ func (r *request) addOrder(spec *job.Spec) {
 func (c *Client) work(actor string, spec job.Spec) request {
 	r := request{
 		method: http.MethodPost, path: "/v1/actors/" + segment(actor) + "/" + segment(spec.Endpoint),
-		query: url.Values{}, header: http.Header{"Content-Type": {web.JSON}}, body: spec.Arg,
+		query: url.Values{}, header: http.Header{"Content-Type": {web.JSON}}, body: BodyOf(&spec),
 	}
 	if spec.Program != nil {
 		r.path = "/v1/exec/" + segment(actor)
 		r.query = url.Values{"endpoint": {spec.Endpoint}}
-		r.body = program(spec)
 	}
 	// A gateway before 0.5.0 would ignore the headers that it does not know, and run something other than what was asked
 	// for. This parameter has no effect, except that such a gateway refuses the request.

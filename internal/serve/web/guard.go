@@ -93,6 +93,15 @@ func (g *Guard) checkDelegate(r *http.Request) (*http.Request, *Problem) {
 	return g.withCaller(r.WithContext(ctx), caller)
 }
 
+// Admit returns ctx as Delegates admit it, for a caller in this process that needs no HTTP. whom is as [HeaderFor].
+func (g *Guard) Admit(ctx context.Context, whom string) (context.Context, *Problem) {
+	r, refusal := g.checkDelegate((&http.Request{Header: http.Header{HeaderFor: {whom}}}).WithContext(ctx))
+	if refusal != nil {
+		return nil, refusal
+	}
+	return r.Context(), nil
+}
+
 // require returns an error unless r, which admit has accepted, may do what needs the given scope.
 func (g *Guard) require(r *http.Request, need keys.Scope) (refusal *Problem) {
 	switch {

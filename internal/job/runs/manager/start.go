@@ -10,7 +10,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/stack"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -156,7 +155,6 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 	// local pool may also let another run begin.
 	awaitsWork := r.mustBeAlone() || t != nil && r.pool != nil
 	m.working.Go(func() {
-		stack.Grow()
 		defer close(r.done)
 		defer release()
 		if t != nil {

@@ -1,0 +1,166 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
+)
+
+// Limit (go): Open requests about runs at one node: {}. `Queue` fails with `ErrBusy`, and `Wait` asks again.
+const maxProgramRequests = 100_000
+
+// senderKey is the context key of [WithSender].
+type senderKey struct{}
+
+// WithSender returns a ctx whose requests to [ForPrograms] act for s.
+func WithSender(ctx context.Context, s runapi.Sender) context.Context {
+	return context.WithValue(ctx, senderKey{}, s)
+}
+
+// senderOf returns the sender of the request of ctx. It is zero at all other gateways.
+func senderOf(ctx context.Context) runapi.Sender {
+	s, _ := ctx.Value(senderKey{}).(runapi.Sender)
+	return s
+}
+
+// A Local is a gateway in the process of its client. It has no socket, and needs no closing. It answers as any other.
+type Local struct {
+	gateway   func() *Gateway
+	guard     *web.Guard
+	isCommand bool
+
+	mu       sync.Mutex              // Guards handlers.
+	handlers map[string]http.Handler // By resource, such as "batches".
+}
+
+// ForPrograms returns the gateway at which Go programs use runs through n. They have the rights of a token with the scope
+// call; [WithSender] names the owner. When mayWait is done, it refuses the work that waits for a worker.
+func ForPrograms(mayWait context.Context, n *cluster.Node) *Local {
+	return &Local{guard: &web.Guard{Where: "node", Delegates: admitSender}, gateway: sync.OnceValue(func() *Gateway {
+		g := newGateway(Config{MaxContexts: maxProgramRequests, MaxBody: int64(n.MaxMessage())})
+		g.node.Store(n)
+		g.jobs.Draining = mayWait
+		return g
+	})}
+}
+
+// admitSender implements [web.Guard].Delegates.
+func admitSender(ctx context.Context, _ string) (_ context.Context, caller string, refusal *web.Problem) {
+	s := senderOf(ctx)
+	if s.Owner == "" { // To some routes, that would mean all owners.
+		return nil, "", web.Problemf(http.StatusUnauthorized, "token", "the request names no owner")
+	}
+	return work.WithOrigin(ctx, s.Origin), s.Owner, nil
+}
+
+// ForCommand returns the gateway of a command that has joined the cluster as the node n. The command holds the keys of the
+// cluster, so its requests have every right, and act as n itself. A cancel waits for the end of its work for cancelTimeout.
+func ForCommand(n *cluster.Node, cancelTimeout time.Duration) *Local {
+	return &Local{isCommand: true, guard: &web.Guard{Where: "node", Insecure: true}, gateway: sync.OnceValue(func() *Gateway {
+		g := newGateway(Config{})
+		g.node.Store(n)
+		g.cancelTimeout = cancelTimeout
+		return g
+	})}
+}
+
+// ownNodeKey marks the context of a request whose client is the node of the gateway.
+type ownNodeKey struct{}
+
+// RoundTrip implements [http.RoundTripper].
+func (l *Local) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !l.isCommand { // The handler gets no other value of the caller, which may be an endpoint or another server's handler.
+		return pipeTo(WithSender(context.Background(), senderOf(r.Context())), l.handlerFor(""), r)
+	}
+	// Building all routes would make a short command take half as long again.
+	resource, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
+	return pipeTo(context.WithValue(context.WithoutCancel(r.Context()), ownNodeKey{}, true), l.handlerFor(resource), r)
+}
+
+// handlerFor returns a handler with the routes below /v1/resource. It builds them at their first use.
+func (l *Local) handlerFor(resource string) http.Handler {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.handlers == nil {
+		l.handlers = make(map[string]http.Handler)
+	}
+	if l.handlers[resource] == nil {
+		l.handlers[resource] = l.newHandler(resource)
+	}
+	return l.handlers[resource]
+}
+
+func (l *Local) newHandler(resource string) http.Handler {
+	g, mux := l.gateway(), http.NewServeMux()
+	routes := web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version, "")
+	mux.HandleFunc("/", web.NotFound(mux))
+	if !l.isCommand {
+		g.register(routes)
+		mux.Handle("GET "+attempt.AfterPath, handler(g.serveAfter))
+		return l.guard.Protect(web.Traced(mux), g.cfg.Logger)
+	}
+	// The command has checked its flags against limits of its own, and reports mistakes in terms of those flags.
+	doc := routes.OpenAPI()
+	doc.OnAddOperation = append(doc.OnAddOperation, func(_ *huma.OpenAPI, op *huma.Operation) {
+		op.SkipValidateParams, op.SkipValidateBody = true, true
+	})
+	g.registerResource(routes, resource)
+	return l.guard.Protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		serveAnyName(mux, w, r.WithContext(web.For(r.Context(), g.node.Load().ID().Name)))
+	}), g.cfg.Logger)
+}
+
+// registerResource declares the operations that commands use below /v1/resource. For an unlisted one, it declares all.
+func (g *Gateway) registerResource(routes huma.API, resource string) {
+	switch resource {
+	case "actors", "contexts":
+		g.registerContexts(routes)
+	case "batches":
+		g.registerBatches(routes)
+	case "explain":
+		g.registerExplain(routes)
+	case "failures":
+		g.registerFailures(routes)
+	case "jobs", "names":
+		g.registerListing(routes)
+	case "queues":
+		g.registerQueues(routes)
+	case "runs":
+		g.registerRuns(routes)
+		g.registerRetry(routes)
+	case "schedules":
+		g.registerSchedules(routes)
+	default:
+		g.register(routes)
+	}
+}
+
+// serveAnyName passes r to mux, also if its path has the name "/". A label or an actor may have that name, but
+// [http.ServeMux] matches no wildcard to it, even if it is escaped.
+func serveAnyName(mux *http.ServeMux, w http.ResponseWriter, r *http.Request) {
+	segments := strings.Split(r.URL.EscapedPath(), "/")
+	i := slices.Index(segments, "%2F")
+	if i < 0 {
+		mux.ServeHTTP(w, r)
+		return
+	}
+	segments[i] = "name"
+	h, pattern := mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: strings.Join(segments, "/")}})
+	if wildcards := strings.Split(pattern, "/"); i < len(wildcards) {
+		r.SetPathValue(strings.Trim(wildcards[i], "{}"), "/")
+	}
+	h.ServeHTTP(w, r)
+}

@@ -1,0 +1,107 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"unicode/utf8"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/telemetry"
+)
+
+// A NewRun is the request of a Go program to queue a run.
+type NewRun struct {
+	runapi.Sender
+	ID    identity.UUID
+	Actor string
+	Spec  job.Spec // Its options are checked.
+	Key   string   // As in the header Idempotency-Key.
+	Body  []byte   // That of the same request by HTTP. Either way of queuing can repeat the other.
+}
+
+// maxKey is the length of the longest Idempotency-Key.
+const maxKey = 255
+
+// Queue does for r what the routes do for a request with X-Tandem-Queue and X-Tandem-Run. The error is a problem, or the
+// cause of ctx. As with a request, the start goes on until its own deadline if ctx ends first, so that a cancel finds it.
+func (l *Local) Queue(ctx context.Context, r NewRun) (journal.Run, error) {
+	request, refused := l.guard.Admit(WithSender(onlyTrace(ctx), r.Sender), r.User)
+	if refused != nil {
+		return journal.Run{}, refused
+	}
+	r.Body = slices.Clone(r.Body) // The start may outlast its caller.
+	done := make(chan *answer, 1)
+	var starting sync.WaitGroup
+	starting.Go(func() { done <- l.gateway().queueFor(request, &r) })
+	select {
+	case a := <-done:
+		starting.Wait()
+		if a.problem != nil {
+			return journal.Run{}, a.problem
+		}
+		return *a.run, nil
+	case <-ctx.Done():
+		return journal.Run{}, context.Cause(ctx)
+	}
+}
+
+// queueFor is to r what serveJob is to a request. ctx has passed the guard.
+func (g *Gateway) queueFor(ctx context.Context, r *NewRun) *answer {
+	if _, err := queue.ParseID(r.ID.String()); err != nil {
+		return refusal(web.Problemf(http.StatusBadRequest, "invalid", "the id of the run: %v", err))
+	}
+	if utf8.RuneCountInString(r.Key) > maxKey {
+		return refusal(web.Problemf(http.StatusUnprocessableEntity, "invalid", "an idempotency key may have %d characters", maxKey))
+	}
+	in := &runInput{Name: r.Actor, Endpoint: r.Spec.Endpoint}
+	in.Type, in.Key = web.JSON, r.Key
+	in.mode = api.Mode{Spec: r.Spec, Queue: true, Run: r.ID, IsUsersID: true}
+	var query url.Values
+	if r.Spec.Program != nil {
+		in.program, query = new(Program), url.Values{"endpoint": {in.Endpoint}}
+	}
+	s, err := g.beginStart(ctx, in, "")
+	if err != nil {
+		return refusal(err)
+	}
+	defer s.j.Close()
+	b := g.newBody(ctx)
+	defer b.Free()
+	if err := b.Take(r.Body, g.cfg.MaxBody, costRun); err != nil {
+		return refusal(err)
+	}
+	request := in.hash(keyOwner(ctx), query, b.Data)
+	s.work = job.Work{Actor: r.Actor, Spec: r.Spec}
+	if in.program == nil {
+		if err := b.takeJSON(); err != nil {
+			return refusal(err)
+		}
+		s.work.Arg = b.Data
+		keepPlain(&s.work, nil)
+	}
+	if err := s.findParent(); err != nil {
+		return refusal(err)
+	}
+	a := s.once(request, s.queue)
+	if a.run != nil {
+		s.finish(a)
+	}
+	return a
+}
+
+// onlyTrace returns a context with the trace and the baggage of ctx, but not its other values, which may be an endpoint's.
+func onlyTrace(ctx context.Context) context.Context {
+	traced := trace.ContextWithRemoteSpanContext(context.Background(), trace.SpanContextFromContext(ctx))
+	return telemetry.ExtractBaggage(traced, telemetry.InjectBaggage(ctx))
+}
