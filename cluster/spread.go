@@ -76,8 +76,8 @@ const sendTime = 50 * time.Millisecond
 // spread implements Spread. isFound reports whether an actor has taken the work.
 func (n *Node) spread(ctx context.Context, name string, do func(p *Portal) error) (isFound bool, err error) {
 	me := n.engine.Caller(ctx)
-	s := &search{ctx: ctx, dispatch: spreadStateOf(n).enter(n, name), orders: make(chan spread.Order, 2)}
-	defer spreadStateOf(n).leave(s.dispatch)
+	s := &search{ctx: ctx, dispatch: n.spreading.enter(n, name), orders: make(chan spread.Order, 2)}
+	defer n.spreading.leave(s.dispatch)
 	s.job = spread.Job{Caller: spread.Caller{ID: me.UUID, Owner: spread.OwnerOf(me.Name)}, Since: time.Now(), Data: s}
 	s.job.Wants, s.isWanted = ctx.Value(spread.WantedKey{}).([]string)
 	if err := s.dispatch.look(ctx); err != nil {

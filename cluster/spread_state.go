@@ -28,15 +28,6 @@ type spreadState struct {
 	closed bool
 }
 
-// spreadStateOf returns n.spreading. If a field or method of [Node] named the type spreadState, each package that uses
-// a node would compile the generic types of package spread.
-func spreadStateOf(n *Node) *spreadState {
-	if state, ok := n.spreading.(*spreadState); ok {
-		return state
-	}
-	return new(spreadState) // The zero Node has no jobs.
-}
-
 // enter returns the dispatch for a name. leave must follow.
 func (g *spreadState) enter(n *Node, name string) *dispatch {
 	g.mu.Lock()
@@ -171,7 +162,7 @@ func (d *dispatch) tick() {
 		case d.unwatch == nil && d.machine.HasJobs():
 			var ctx context.Context
 			ctx, d.unwatch = context.WithCancel(context.Background())
-			spreadStateOf(d.node).begin(func() { d.watch(ctx) })
+			d.node.spreading.begin(func() { d.watch(ctx) })
 		case d.unwatch != nil && d.machine.Wake().IsZero():
 			d.unwatch()
 			d.unwatch = nil

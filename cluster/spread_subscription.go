@@ -34,7 +34,7 @@ func (d *dispatch) open(o spread.Order) bool {
 	o.Subscription.Data = sub
 	// A subscription outlasts its first job, and has only the owner in common with it.
 	caller := spread.Caller{ID: o.Subscription.Backlog(), Owner: o.Job.Caller.Owner}
-	return spreadStateOf(d.node).begin(func() { sub.run(d.as(caller)) })
+	return d.node.spreading.begin(func() { sub.run(d.as(caller)) })
 }
 
 // as returns a ctx for contexts that pools attribute to the caller.
@@ -56,7 +56,7 @@ func (d *dispatch) revoke(s *search, pool identity.ActorID) {
 	}
 	if id := a.revoke(caller); id != (identity.UUID{}) {
 		ctx := d.as(spread.Caller{ID: identity.New(), Owner: s.job.Caller.Owner})
-		spreadStateOf(d.node).begin(func() {
+		d.node.spreading.begin(func() {
 			// After an error, the job stays where it is.
 			_, _ = backlogTask.Open(ctx, d.node.Portal(pool), spread.Demand{Revoke: &id}, func(context.Context, *Parent[spread.Demand, spread.Status, None], spread.Status) error {
 				return nil
@@ -128,7 +128,7 @@ func (sub *subscription) end(how spread.End, err error) {
 // dispatch's mu is held.
 func (sub *subscription) startSending() {
 	if !sub.isSending {
-		sub.isSending = spreadStateOf(sub.dispatch.node).begin(sub.sendAll)
+		sub.isSending = sub.dispatch.node.spreading.begin(sub.sendAll)
 	}
 }
 

@@ -30,7 +30,7 @@ type Waiting struct {
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) Waiting() []Waiting {
 	all := []Waiting{}
-	for _, d := range spreadStateOf(n).all() {
+	for _, d := range n.spreading.all() {
 		d.mu.Lock()
 		if jobs, oldest := d.machine.Waiting(); jobs > 0 {
 			all = append(all, d.waiting(jobs, oldest))
@@ -43,14 +43,14 @@ func (n *Node) Waiting() []Waiting {
 
 // waitingWork returns an item for each job that waits on this node.
 func (n *Node) waitingWork() (items []work.Item) {
-	for _, d := range spreadStateOf(n).all() {
+	for _, d := range n.spreading.all() {
 		d.mu.Lock()
 		for job := range d.machine.Jobs() {
 			items = append(items, n.waitingItem(searchOf(job).ctx, d.name, job.Since))
 		}
 		d.mu.Unlock()
 	}
-	for key := range spreadStateOf(n).listed.Range {
+	for key := range n.spreading.listed.Range {
 		item, _ := key.(*work.Item)
 		items = append(items, *item)
 	}
@@ -72,8 +72,8 @@ func (n *Node) waitingItem(ctx context.Context, name string, since time.Time) wo
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) ListWaiting(ctx context.Context, name string) (done func()) {
 	item := n.waitingItem(ctx, name, time.Now())
-	spreadStateOf(n).listed.Store(&item, nil)
-	return func() { spreadStateOf(n).listed.Delete(&item) }
+	n.spreading.listed.Store(&item, nil)
+	return func() { n.spreading.listed.Delete(&item) }
 }
 
 // waiting describes a number of jobs, of which the oldest has that position.

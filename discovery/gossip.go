@@ -62,11 +62,11 @@ type gossipHost struct {
 type gossipGroup struct {
 	group
 	host         gossipHost
-	done         context.Context // stops the delivery of queued messages
-	meta         []byte          // name and route
-	queue        broadcastQueue  // pending broadcasts, at most two per instance
-	configured   []string        // the seeds from the configuration
-	searchFailed atomic.Bool     // the last search found no other registrar
+	done         context.Context                  // stops the delivery of queued messages
+	meta         []byte                           // name and route
+	queue        *memberlist.TransmitLimitedQueue // pending broadcasts, at most two per instance
+	configured   []string                         // the seeds from the configuration
+	searchFailed atomic.Bool                      // the last search found no other registrar
 
 	dropped, malformed atomic.Uint64 // see Counts
 	releases           memberReleases

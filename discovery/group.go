@@ -262,3 +262,14 @@ func (r *group) NotifyLeave(n *memberlist.Node) {
 
 // NotifyUpdate implements [memberlist.EventDelegate].
 func (r *group) NotifyUpdate(n *memberlist.Node) { r.recordPeer(n, true) }
+
+// A memberList is a [*memberlist.Memberlist], which tests replace.
+type memberList interface {
+	Join(addrs []string) (int, error)
+	Leave(timeout time.Duration) error
+	Shutdown() error
+	LocalNode() *memberlist.Node
+	Ping(name string, addr net.Addr) (time.Duration, error)
+	SendReliable(to *memberlist.Node, message []byte) error
+	GetHealthScore() int
+}

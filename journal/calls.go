@@ -18,18 +18,6 @@ import (
 
 // The records of failed calls travel apart from the reports of runs, so that they neither delay nor displace those.
 
-// A callBox is a Box of package fairbox. The interface saves each package that uses a [Node] from compiling that
-// generic type.
-type callBox interface {
-	Add(from string, r *RunRecord, size int)
-	Drop()
-	Shrink(size int)
-	Woken() <-chan struct{}
-	Take(n, size int) []*RunRecord
-	Done(dropped int)
-	Dropped() uint64
-}
-
 // Limits and intervals of the reports of failed calls.
 const (
 	// Limit (history): Failed calls that wait on a node for the history: {bytes}, and {maxLastCalls bytes} when it closes. The

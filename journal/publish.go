@@ -71,7 +71,7 @@ type Node struct {
 	transfers lag.Meter
 	listing   listing
 
-	calls     callBox                                     // The failed calls that no registrar has yet.
+	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
 	isPrivate atomic.Pointer[func(identity.ActorID) bool] // Whether an actor keeps its jobs out of the history.
 	callers   func(actor string) *calls.Counts            // It may be nil.
 

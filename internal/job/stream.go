@@ -10,22 +10,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/codec/value"
 )
 
-// A parentEnd is a [cluster.Parent]. The interface saves each package that uses a [Stream] from compiling that type.
-type parentEnd[Down, Up, Ret any] = interface {
-	Send(ctx context.Context, v Down) error
-	CloseSend(ctx context.Context) error
-	All(ctx context.Context) iter.Seq2[Up, error]
-	Result(ctx context.Context) (Ret, error)
-	State() cluster.State
-}
-
 // A Stream is the client's end of a task or a program that has started. One goroutine may read while others send.
 type Stream struct {
 	Spec  Spec            // What the actor runs. Spec.Program is nil for a task.
 	First value.Undecoded // The first value of a task.
 
-	task    parentEnd[value.Data, value.Undecoded, value.Undecoded]
-	program parentEnd[[]byte, Output, Exit]
+	task    *cluster.Parent[value.Data, value.Undecoded, value.Undecoded]
+	program *cluster.Parent[[]byte, Output, Exit]
 	tail    tail
 }
 
