@@ -172,25 +172,3 @@ func TestID_Q32AnyUUIDWaitsItsTurn(t *testing.T) {
 		}
 	})
 }
-
-func TestID_ofAnotherOwnersLogIsRefused(t *testing.T) {
-	inWorld(t, func(w *world) {
-		taken := refuseID(identity.UUID{}).Refusal
-		for _, run := range []identity.UUID{identity.New(), {0: 1, 6: 0x40}, {0: 2, 6: 0xb0}} {
-			w.add(withID(run))
-			first, later := queue.AttemptLogID(run, 1), queue.AttemptLogID(run, attemptsAhead)
-			for _, log := range []identity.UUID{first, later, queue.TextLogID(run), queue.TextLogID(later)} {
-				w.expect(taken, start(by("bob"), withID(log), w.withPart))
-				w.hasParts(0)
-				log[15]++
-				w.add(by("bob"), withID(log))
-			}
-		}
-		for version, want := range map[byte]queue.Refusal{0x40: taken, 0x80: 0} {
-			for i := range maxSamePrefix {
-				w.put(&store.Entry{Record: &start(withID(identity.UUID{0: version, 6: version, 14: byte(i >> 8), 15: byte(i)})).Record})
-			}
-			w.expect(want, start(withID(identity.UUID{0: version, 6: 0x81})))
-		}
-	})
-}

@@ -162,9 +162,6 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 	if err := s.keys.read(ctx, calls); err != nil {
 		return err
 	}
-	if err := s.refuseLogIDs(ctx, calls); err != nil {
-		return err
-	}
 	if err := s.readRelatives(ctx, calls); err != nil {
 		return err
 	}

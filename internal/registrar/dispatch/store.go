@@ -25,9 +25,6 @@ type LeaderTerm interface {
 	// Get returns the entry for each id, or nil if there is none. The record of a run has its body only if whole is
 	// set.
 	Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error)
-	// Between returns the first limit entries whose ids are above after and at most last, in that order and without
-	// bodies.
-	Between(ctx context.Context, after, last identity.UUID, limit int) ([]*store.Entry, error)
 	// Holders returns a claim for each key, or nil if the key is free. It prefers one whose run has started. The record
 	// of a run with that key counts as such a claim.
 	Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error)

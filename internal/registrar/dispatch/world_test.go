@@ -63,16 +63,6 @@ func (m *memoryStore) Get(_ context.Context, ids []identity.UUID, whole bool) (f
 	return found, nil
 }
 
-func (m *memoryStore) Between(_ context.Context, after, last identity.UUID, limit int) (found []*store.Entry, _ error) {
-	for id, e := range m.entries {
-		if compareIDs(after, id) < 0 && compareIDs(id, last) <= 0 {
-			found = append(found, e)
-		}
-	}
-	slices.SortFunc(found, func(a, b *store.Entry) int { return compareIDs(a.ID(), b.ID()) })
-	return found[:min(len(found), limit)], nil
-}
-
 func (m *memoryStore) Holders(_ context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
 	m.keyReads++
 	holders := make([]*journal.Claim, len(keys))

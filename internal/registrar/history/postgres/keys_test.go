@@ -38,15 +38,3 @@ func TestCommit_P4_yieldsToAClaimOfTheLastRelease(t *testing.T) {
 	}
 	check(t, commit(t, ask(), keyed)) // A leader term may take over a claim that it knows.
 }
-
-func TestBetween_keepsToItsRangeAndLimit(t *testing.T) {
-	t.Parallel()
-	term, all := lead(t, open(t, pgtest.URL(t), Config{})), []*store.Entry{waiting(), waiting(), waiting(), waiting()}
-	check(t, commit(t, term, all...))
-	for limit, want := range map[int]int{1: 1, 9: 2} {
-		got, err := term.Between(t.Context(), all[0].ID(), all[2].ID(), limit)
-		if err != nil || len(got) != want || got[0].ID() != all[1].ID() {
-			t.Errorf("with the limit %d: got %v, %v, want %d runs from the second on", limit, got, err, want)
-		}
-	}
-}

@@ -241,15 +241,6 @@ func (t *leaderTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) (
 	return found, err
 }
 
-func (t *leaderTerm) Between(ctx context.Context, after, last identity.UUID, limit int) (found []*store.Entry, err error) {
-	const where = ` FROM tandem_entries e WHERE id > $1 AND id <= $2 ORDER BY id LIMIT $3`
-	err = t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) (err error) {
-		found, err = collect(ctx, t.work, `SELECT `+partColumns+where, uuid(after), uuid(last), int64(limit))
-		return err
-	})
-	return found, err
-}
-
 // Commit stores changes, provided that the database still names this term as the leader's. Without changes, it only
 // checks that. An error ends the term.
 //

@@ -65,11 +65,6 @@ func (t *leaderTerm) Get(_ context.Context, ids []identity.UUID, whole bool) ([]
 	return entries, t.endOnError(err)
 }
 
-func (t *leaderTerm) Between(_ context.Context, after, last identity.UUID, limit int) ([]*store.Entry, error) {
-	entries, err := t.file.Between(t.node.file, after, last, limit)
-	return entries, t.endOnError(err)
-}
-
 // Holders returns the reservation of each idempotency key, with nil for a key that is free. It fails if this
 // registrar's term as leader is over.
 func (t *leaderTerm) Holders(_ context.Context, keys []journal.Hash) (holders []*journal.Claim, err error) {
