@@ -27,7 +27,7 @@ func (packageDoor) Trim(r *RunRecord) { r.trim() }
 // HistoryRefusal returns the encoded refusal of a [work.HistoryQuestion]. It gives why as a doubt, so that the sender does
 // not take it for "not found".
 func (packageDoor) HistoryRefusal(why string) []byte {
-	return must.Get(encoder.Marshal(historyAnswer{Runs: RunList{Doubt: why}}))
+	return must.Get(encoder.Marshal(historyAnswer{Runs: RunList{Doubt: why, IsRefused: true}}))
 }
 
 // ExplainRefusal is like HistoryRefusal for the request to explain an id.

@@ -80,6 +80,12 @@ type Run struct {
 	Call bool `json:"call,omitempty" cbor:"44,keyasint,omitempty" doc:"It is no run, but a call that has failed. Its client has waited for it."`
 	// Waits is not stored. Registrars set it in their answers to a [RunQuery] with Waits.
 	Waits *Wait `json:"waits,omitempty" cbor:"45,keyasint,omitempty" doc:"Why a queued run has not begun. Missing if that is not known."`
+
+	// Records up to release 0.6 have these two only in their Reason.
+
+	LostByTime bool `json:"lost_by_time,omitempty" cbor:"46,keyasint,omitempty" doc:"It is lost only because its node was silent for too long, so it may have succeeded. Servers of release 0.6 leave this out."`
+	// CanceledAfter is "run", "batch" or "tree" if the run was canceled because that, its After, has not succeeded.
+	CanceledAfter string `json:"-" cbor:"47,keyasint,omitempty"`
 }
 
 // The states of a [Run].

@@ -130,6 +130,7 @@ func (q *RunQuery) List(next func(RunQuery) (RunList, error)) (RunList, error) {
 		all.More = page.More
 		if all.Doubt == "" {
 			all.Doubt, all.Silent = page.Doubt, page.Silent
+			all.IsRefused = page.IsRefused
 		}
 		if page.Trimmed && page.Oldest.After(all.Oldest) { // The history has dropped more meanwhile.
 			all.Oldest, all.Trimmed = page.Oldest, true
@@ -157,6 +158,8 @@ type RunList struct {
 	Silent identity.NodeID `json:"silent,omitzero" cbor:"7,keyasint,omitzero" doc:"The node that does not answer, if doubt is about that."`
 	// HasCalls answers [RunQuery].Calls. Registrars of earlier releases ignore that.
 	HasCalls bool `json:"has_calls,omitempty" cbor:"8,keyasint,omitempty" doc:"Whether failed calls were looked for, too."`
+	// IsRefused says that the asker may not list these runs, and Doubt why. Registrars of release 0.6 do not set it.
+	IsRefused bool `json:"-" cbor:"9,keyasint,omitempty"`
 }
 
 // hideQueued shows queued runs as running, for programs of earlier releases. They take a state that they do not know

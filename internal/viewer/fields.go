@@ -17,7 +17,7 @@ import (
 // docs/security.md states the same rule for users.
 var shown = map[reflect.Type]struct{ status, messages string }{
 	reflect.TypeFor[journal.Run](): {
-		status: `ID Call Actor Endpoint By Node State Exit Canceller Drained Kept Attached Progress Waits
+		status: `ID Call Actor Endpoint By Node State Exit Canceller Drained LostByTime Kept Attached Progress Waits
 			Since Begun Ended SettlesAt NotBefore Expires Attempt Retries Attempts
 			Label Group Unique Priority Batch Repeats Parent After Schedule Tick`,
 		messages: "Reason",

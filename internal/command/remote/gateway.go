@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -129,10 +128,7 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	// The hints of a gateway are about HTTP, so the command gives its own.
 	h := hints{actor: HintNames, owner: "this command uses the name in your token", unreachable: p.Hint}
 	if c.gw.IsAt(os.Getenv(grant.EnvGateway)) { // A job cannot choose its name, and the message says what to change.
-		h.owner = ""
-		if strings.Contains(p.Hint, grant.HintOwner) {
-			h.owner = p.Hint
-		}
+		h.owner = p.Hint
 	}
 	return e.explainProblem(p, err, h)
 }

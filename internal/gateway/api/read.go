@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/viewer"
@@ -181,7 +181,7 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 		client.Actors = actorname.SetOf(f.Actor)
 	}
 	list, err := client.List(ctx, q)
-	if strings.HasPrefix(list.Doubt, runapi.RefusedToMachine) { // A refusal must not look like an owner without runs.
+	if queue.IsRefusedList(&list) { // A refusal must not look like an owner without runs.
 		return Runs{}, web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "%s", list.Doubt)
 	}
 	answer := RunsOf(list, failures.Client{Node: n}.Retries(ctx, list.Runs))

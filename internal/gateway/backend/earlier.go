@@ -3,8 +3,6 @@ package backend
 import (
 	"fmt"
 	"strings"
-
-	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
 // Gateways of release 0.6.0 give some facts only in texts for people. This file alone reads these texts. It can go when
@@ -14,9 +12,6 @@ import (
 func namesSilentNode(doubt string) bool {
 	return strings.HasPrefix(doubt, "node ") && strings.HasSuffix(doubt, " does not answer")
 }
-
-// isRefusedList reports whether the doubt of a list says that the servers have refused it. Later gateways answer with 403.
-func isRefusedList(doubt string) bool { return strings.HasPrefix(doubt, runapi.RefusedToMachine) }
 
 // limitIn returns the limit in the text of a problem without the field Limit, or zero if it names no number of bytes.
 func limitIn(detail string) (limit int) {

@@ -94,8 +94,6 @@ func (t *try) failureOfRequest(p *web.Problem) *runapi.Failure {
 	case kind == runapi.TooLarge:
 		spec := t.spec()
 		f.Size, f.Limit = spec.Size(), cmp.Or(int(p.Limit), limitIn(p.Detail))
-	case kind == runapi.Denied && strings.Contains(p.Detail, runapi.RefusedToMachine) && isAboutOwner(t.Op):
-		return runapi.DenyOwner(t.Owner).Failure
 	}
 	return f
 }

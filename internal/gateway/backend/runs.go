@@ -146,7 +146,7 @@ func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
 	switch {
 	case err != nil:
 		return a, err
-	case isRefusedList(list.Doubt):
+	case queue.IsRefusedList(&list): // Only a gateway of release 0.6.0 passes that on.
 		return runapi.DenyOwner(t.Owner), nil
 	case mayLackRuns(&list):
 		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil

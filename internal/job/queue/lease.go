@@ -3,7 +3,6 @@ package queue
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -15,15 +14,6 @@ import (
 // BeginWithin bounds the begin of a run whose stored record has KilledAfter, but no Begun. Its node begins it only so
 // long after it has sent that record, the [Exchange] that brought the run, or a renewal of it that was confirmed.
 const BeginWithin = 20 * time.Second
-
-// MayHaveSucceeded ends the reason of a run that is lost only because its time has passed. Its true end may still come.
-// It is stored, and must not change.
-const MayHaveSucceeded = "; it may have succeeded"
-
-// IsLostByTime reports whether the reason of the lost run r has [MayHaveSucceeded].
-func IsLostByTime(r *journal.Run) bool {
-	return r.State == journal.RunLost && strings.HasSuffix(r.Reason, MayHaveSucceeded)
-}
 
 // Limits are what the client of a queued run has asked for. The dispatcher cannot read them in the request.
 type Limits struct {

@@ -11,9 +11,6 @@ import (
 // A run that waits for a list of runs has the id of that list as its After. The store keeps the members in a record of
 // their own, which all runs of an owner that wait for the same list share.
 
-// WaitedFor begins the reason of a run that is canceled because its After has not succeeded. The kind of that follows.
-const WaitedFor = "it has waited for "
-
 // ListRecordID returns the id of the record of a list of the owner of by. No run has the id of a list, so it cannot be
 // that of a retry.
 func ListRecordID(list identity.UUID, by string) identity.UUID { return RetryID(list, by) }

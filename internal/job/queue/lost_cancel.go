@@ -12,8 +12,8 @@ import (
 // A run that is canceled and then lost stays lost, because nobody has seen the cancel end its work. This file makes it
 // name that cancel all the same.
 
-// canceledBy begins the part of a lost run's reason that names its cancel. It is stored, and must not change.
-const canceledBy = "; it was canceled by "
+// cancelNote begins the part of a lost run's reason that names its cancel.
+const cancelNote = "; it was canceled by "
 
 // NameCancel gives the lost run r the canceller and the reason of the oldest of cancels. It skips those that are nil or
 // in nobody's name. A run that is not lost, or has a canceller, stays as it is.
@@ -41,8 +41,9 @@ func NameCancel(r *journal.Run, cancels ...*Cancel) {
 
 // InheritCancel gives the lost run r the cancel that [NameCancel] has put into an earlier record of it, if any.
 func InheritCancel(r, earlier *journal.Run) {
-	if _, text, ok := strings.Cut(earlier.Reason, canceledBy); ok && earlier.Canceller.Name != "" {
-		addCancel(r, earlier.Canceller, strings.TrimSuffix(text, MayHaveSucceeded))
+	if earlier.State == journal.RunLost && earlier.Canceller.Name != "" {
+		_, text, _ := strings.Cut(strings.TrimSuffix(earlier.Reason, MayHaveSucceeded), cancelNote)
+		addCancel(r, earlier.Canceller, cmp.Or(text, earlier.Canceller.String()))
 	}
 }
 
@@ -51,9 +52,9 @@ func addCancel(r *journal.Run, by identity.ActorID, text string) {
 	if r.State != journal.RunLost || r.Canceller.Name != "" {
 		return
 	}
-	loss, isByTime := strings.CutSuffix(r.Reason, MayHaveSucceeded)
-	r.Canceller, r.Reason = by, loss+canceledBy+text
-	if isByTime {
+	r.LostByTime = IsLostByTime(r)
+	r.Canceller, r.Reason = by, strings.TrimSuffix(r.Reason, MayHaveSucceeded)+cancelNote+text
+	if r.LostByTime {
 		r.Reason += MayHaveSucceeded
 	}
 }

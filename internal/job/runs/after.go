@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -332,16 +331,16 @@ func (r AfterReader) firstError(ctx context.Context, depth int) (*End, error) {
 // causeOf returns the error for which the run of end was canceled while it waited, and otherwise end itself.
 func (r AfterReader) causeOf(ctx context.Context, end *End, record *journal.RunRecord, depth int) *End {
 	run := &end.Run
-	kind, hasWaited := strings.CutPrefix(run.Reason, queue.WaitedFor)
-	if !hasWaited || !run.Begun.IsZero() || depth == 0 {
+	kind := queue.CanceledAfter(run)
+	if kind == "" || !run.Begun.IsZero() || depth == 0 {
 		return end
 	}
-	// Any canceller can give such a reason, so only the record says what the run might have read.
+	// An old record has only its reason, which any canceller can give. So only the record says what the run might have read.
 	var o options
 	if run.After == (identity.UUID{}) || json.Unmarshal(record.Options, &o) != nil || o.HideResults {
 		return end
 	}
-	r.Awaited = &attempt.Awaited{ID: run.After, Waiter: run.ID, IsTree: o.AfterTree, IsBatch: strings.HasPrefix(kind, "batch")}
+	r.Awaited = &attempt.Awaited{ID: run.After, Waiter: run.ID, IsTree: o.AfterTree, IsBatch: kind == KindBatch}
 	if cause, err := r.firstError(ctx, depth-1); err == nil && cause != nil {
 		return cause
 	}

@@ -146,7 +146,7 @@ func (o *options) missingInput(record *journal.RunRecord) string {
 	run := &record.Run
 	// Only the report of the end says whether an endpoint was sent anything. A Partial record lacks that report from
 	// the node, and so does a run that was lost after it may have begun.
-	isUnreported := record.Partial || run.State == journal.RunLost && !HasNeverBegun(run)
+	isUnreported := record.Partial || run.State == journal.RunLost && !queue.HasNeverBegun(run)
 	switch {
 	case o.NoInput:
 		return ""

@@ -16,10 +16,11 @@ type ending struct {
 	state  string
 	reason string
 	cancel *queue.Cancel // Nil unless the run is canceled.
+	after  string        // The kind of the awaited work whose end has canceled it, if any.
 }
 
 func canceledBy(c *queue.Cancel) ending {
-	return ending{journal.RunCanceled, c.Reason, c}
+	return ending{state: journal.RunCanceled, reason: c.Reason, cancel: c}
 }
 
 // end finishes the waiting run e without starting it. It stores the final state, deletes the run's request, and frees
@@ -32,7 +33,7 @@ func (s *queueState) end(e *store.Entry, how ending) {
 	e = revise(e, 1)
 	r := &e.Record.Run
 	r.State = how.state
-	r.Reason = how.reason
+	r.Reason, r.CanceledAfter = how.reason, how.after
 	if c := how.cancel; c != nil {
 		r.Canceller, r.Replaced = c.By, c.Replaces
 		s.spans.add(e.Record, c)

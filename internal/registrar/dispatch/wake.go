@@ -76,6 +76,7 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 		Wave:   end.Cancel.Wave,
 		Span:   end.Cancel.Span,
 	})
+	how.after = t.kind
 	// The runs may not fit into one commit, so they are changed in portions. Meanwhile they can keep their places in
 	// the queue (isInOrder), because they cannot start while they still wait. The result of apply only feeds a count,
 	// which nobody reads here.

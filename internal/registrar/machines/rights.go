@@ -58,7 +58,9 @@ func refuseSearch(why string) []byte { return queue.Marshal(journal.Located{Doub
 
 func refuseWork(why string) []byte { return queue.Marshal(work.List{Doubt: why}) }
 
-func refuseRuns(why string) []byte { return queue.Marshal(journal.RunList{Doubt: why}) }
+func refuseRuns(why string) []byte {
+	return queue.Marshal(journal.RunList{Doubt: why, IsRefused: true})
+}
 
 func refuseQueue(why string) []byte {
 	return queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: why, Level: queue.Level})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/journal"
@@ -197,7 +198,7 @@ func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 		time.Sleep(time.Minute)
 		f.cluster.ReportGone(a.node)
 		for i, want := range []string{"lost: its node a has died; the run may have begun", "queued"} {
-			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() == got.IsOver() || runs.HasNeverBegun(&got) {
+			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() == got.IsOver() || queue.HasNeverBegun(&got) {
 				f.Errorf("run %d is %+v, want %q", i+1, got, want)
 			}
 		}

@@ -67,6 +67,7 @@ func (e *Entry) LoseByTime(now time.Time, how string) *Entry {
 	if !e.Restored {
 		r := &verdict.Record.Run
 		r.Ended = now.UTC().Truncate(time.Millisecond)
+		r.LostByTime = true
 		r.Reason += queue.MayHaveSucceeded
 	}
 	return verdict
