@@ -157,7 +157,8 @@ type FailingSchedules struct {
 func (s *Schedule) Options() runopt.ScheduleOptions {
 	run, waiting := &s.Template.Record.Run, &s.Template.Waiting
 	o := waiting.Plan.Options()
-	o.Priority, o.Label, o.Unique = run.Priority, run.Label, run.Unique
+	o.Priority = run.Priority
+	o.Label, o.Unique = run.Label, run.Unique
 	if limits := waiting.Limits; limits != nil {
 		o.LostAfter = limits.LostAfter
 		if !limits.IsDefault {

@@ -49,8 +49,8 @@ func (d *Definition) Check(name string) error {
 // of these, the work is tried as a program first, and then as a function with the argument null.
 func (d *Definition) work(name string) (*job.Work, error) {
 	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg}}
-	w.Retries, w.RequeueOnDrain = d.Retries, d.RequeueOnDrain // The limit counts only the options that need no parser.
-	w.Priority, w.Label, w.Unique = d.Priority, d.Label, d.Unique
+	// The limit below counts only these options.
+	w.Options = runopt.Options{Retries: d.Retries, RequeueOnDrain: d.RequeueOnDrain, Priority: d.Priority, Label: d.Label, Unique: d.Unique}
 	isProgram := len(d.Args)+len(d.Env)+len(d.Dir) > 0
 	switch {
 	case len(d.Actor) > MaxRequest:
