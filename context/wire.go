@@ -30,8 +30,20 @@ const (
 	maxBaggage = 8 << 10
 )
 
-// beforeTurns separates Message.Turns from Message.Baggage, which share one text of a frame. To nodes that do not know
-// Turns, it begins an invalid member of the baggage, which they skip.
+// A frame that opens a context has one text for baggage. Programs of earlier releases cannot skip a new field of a frame,
+// so four later values share that text. Each begins with a control character, which makes it an invalid member of W3C
+// baggage, and those programs skip such members. The order is fixed, and every part is optional:
+//
+//	\x03 TRACESTATE ,   the tracestate of W3C Trace Context, with \x03 in place of each of its commas
+//	BAGGAGE             the real members
+//	, \x02 ORIGIN       which token has started the calling job
+//	, \x01 LINEAGE      the jobs through which the call has come
+//	, \x00 TURNS        Message.Turns
+//
+// This package adds and removes only the last part, and Message.Baggage has all the others. For those, see
+// PrependTracestate and AppendDescent in internal/protocol/work.
+
+// beforeTurns separates Message.Turns from Message.Baggage.
 const beforeTurns = ",\x00"
 
 // Which optional fields a kind has, in the order in which they are written.
