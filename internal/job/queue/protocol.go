@@ -76,8 +76,9 @@ type Answer struct {
 	Waits   []*journal.Wait `cbor:"25,keyasint,omitempty"` // For each of the Waiters. Nil if it is not known.
 	Members []identity.UUID `cbor:"26,keyasint,omitempty"` // Some open runs of the list that is the Root of a Tree.
 
-	Schedules []ScheduleState   `cbor:"40,keyasint,omitempty"`
-	Receipt   *goworker.Receipt `cbor:"42,keyasint,omitempty"` // After DeclareActors.
+	Schedules []ScheduleState `cbor:"40,keyasint,omitempty"`
+
+	goworker.ReceiptField // After DeclareActors.
 
 	Batch  *Batch  `cbor:"9,keyasint,omitempty"`
 	Status *Status `cbor:"10,keyasint,omitempty"`

@@ -36,7 +36,7 @@ type wireRequest struct {
 	Schedule *ScheduleRequest `cbor:"40,keyasint,omitempty"`
 	Declared *Declared        `cbor:"41,keyasint,omitempty"`
 
-	Actors *goworker.Declaration `cbor:"42,keyasint,omitempty"`
+	goworker.DeclarationField
 
 	// Newer wraps a request. Only release 0.6.0 sends it, but the services of users may stay at that release.
 	Newer *wireRequest `cbor:"50,keyasint,omitempty"`

@@ -48,20 +48,31 @@ type Receipt struct {
 	Invalid map[string]string // By the name of an actor, why one of its schedules is refused.
 }
 
-// Send sends d to the dispatcher once. The messages are those of package queue, which programs do not link.
+// A DeclarationField is the field for a [Declaration] in a request to the dispatcher. Programs do not link package queue,
+// which has the other fields, and embeds this type.
+type DeclarationField struct {
+	Actors *Declaration `cbor:"42,keyasint,omitempty"`
+}
+
+// A ReceiptField is the same for the [Receipt] in the answer.
+type ReceiptField struct {
+	Receipt *Receipt `cbor:"42,keyasint,omitempty"`
+}
+
+// Send sends d to the dispatcher once.
 func (d *Declaration) Send(ctx context.Context, bus transport.Bus, realm string) (Receipt, error) {
 	request := struct {
-		Sent   time.Time    `cbor:"1,keyasint"`
-		Actors *Declaration `cbor:"42,keyasint"`
-	}{time.Now(), d}
+		Sent time.Time `cbor:"1,keyasint"`
+		DeclarationField
+	}{time.Now(), DeclarationField{d}}
 	subject := namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api.queue"
 	data, err := bus.Request(ctx, subject, must.Get(cbor.Marshal(request)))
 	if err != nil {
 		return Receipt{}, err
 	}
 	var answer struct {
-		Why     string   `cbor:"2,keyasint"`
-		Receipt *Receipt `cbor:"42,keyasint"`
+		Why string `cbor:"2,keyasint"`
+		ReceiptField
 	}
 	if err := cbor.Unmarshal(data, &answer); err != nil {
 		return Receipt{}, err
