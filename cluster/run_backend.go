@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -16,8 +16,8 @@ import (
 const (
 	// backendService is the service at which a node with a backend carries out the requests of nodes without one.
 	backendService = "run requests"
-	// askBackend is its endpoint. Events, spans and metrics leave out endpoints of this name.
-	askBackend = Func[runapi.Request, runapi.Answer](spread.WatchEndpoint)
+	// askBackend is its endpoint.
+	askBackend = Func[runapi.Request, runapi.Answer](calls.BackendEndpoint)
 	// backendSearchTimeout is how long a registrar may take to name the nodes that may have a backend.
 	backendSearchTimeout = 10 * time.Second
 )

@@ -35,7 +35,7 @@ func CheckPublic(actor string, endpoints ...string) error {
 	}
 	// Nodes and pools add these endpoints to the actors of users.
 	for _, name := range endpoints {
-		if slices.Contains(calls.NodeEndpoints, name) {
+		if calls.Has(name, calls.Internal) {
 			return refuseInternal(name, "call one of the actor's own endpoints")
 		}
 	}

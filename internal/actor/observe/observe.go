@@ -17,9 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
-	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -88,17 +87,15 @@ const HolderEndpoint = "actor:holder"
 // TopicEndpoint is the task by which a node sends the values of a topic to another.
 const TopicEndpoint = "actor:topic"
 
-// IsQuiet reports whether the context is left out of the journal, the spans and the metrics. That holds for the internal
-// contexts that exist only while a job waits, a job or an actor is watched, a holder is looked up, or a topic is read.
-// It also holds for the calls that carry a cancel to runs, because the cancel has spans and events of its own.
+// IsQuiet reports whether the context is left out of the journal, the spans and the metrics. That holds for the
+// endpoints with the flag [calls.Quiet], and for the calls that carry a cancel to runs, because the cancel has spans and
+// events of its own.
 func (t *Trail) IsQuiet() bool {
-	switch t.About.Endpoint {
-	case spread.WatchEndpoint, WaitEndpoint, HolderEndpoint, TopicEndpoint, goworker.DescribeEndpoint, goworker.SlotEndpoint:
-		return true
-	case work.CancelRunEndpoint, work.CancelBatchEndpoint:
+	endpoint := t.About.Endpoint
+	if endpoint == work.CancelRunEndpoint || endpoint == work.CancelBatchEndpoint {
 		return t.isAtManager()
 	}
-	return spread.IsQueue(t.About.Endpoint)
+	return calls.Has(endpoint, calls.Quiet)
 }
 
 // isAtManager reports whether the endpoint is one of a node's manager of runs.

@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -24,7 +24,7 @@ const (
 
 	// service is the name under which a gateway answers for its own file of tokens.
 	service     = "tokens"
-	askStanding = cluster.Func[[]byte, []byte](spread.WatchEndpoint)
+	askStanding = cluster.Func[[]byte, []byte](calls.StandingEndpoint)
 )
 
 // A question asks for the standing of a token.

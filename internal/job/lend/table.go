@@ -22,17 +22,17 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
-// The services of a node. Their endpoints have a name that events, spans and metrics leave out.
+// The services of a node.
 const (
 	waitsService = "waits"
-	listWaits    = cluster.Func[cluster.None, []*poolView](spread.WatchEndpoint)
+	listWaits    = cluster.Func[cluster.None, []*poolView](calls.ListWaitsEndpoint)
 
 	loansService = "loans"
 	// borrow is [Pool.Lend]. Its message says that a worker is held.
-	borrow = cluster.Task[Loan, cluster.None, cluster.None, bool, bool](spread.WatchEndpoint)
+	borrow = cluster.Task[Loan, cluster.None, cluster.None, bool, bool](calls.BorrowEndpoint)
 )
 
 // A Job is a job that has a worker.

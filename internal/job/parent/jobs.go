@@ -22,7 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
 // service is the name under which a node lets others watch its jobs.
@@ -31,7 +31,7 @@ const service = "jobs"
 // watch watches the job with the given id. Its first value is the job's owner, or nil if the node has no such job. It
 // returns when the job is canceled or has ended, or when the watcher closes its stream. The result is the cancel that
 // the job passes on, from [fault.Marshal], or empty if the job has neither been canceled nor failed.
-const watch = cluster.Task[identity.UUID, *string, cluster.None, cluster.None, []byte](spread.WatchEndpoint)
+const watch = cluster.Task[identity.UUID, *string, cluster.None, cluster.None, []byte](calls.WatchJobEndpoint)
 
 const (
 	// failureLife is how long a failed or canceled job is remembered, for its requests that are on their way or are

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
@@ -20,7 +21,7 @@ const (
 	// lineageService is the name under which a node tells the lineages of its jobs.
 	lineageService = "lineages"
 	// askLineage returns the lineage of the job with the given id, or zero if the node does not know that job.
-	askLineage = cluster.Func[identity.UUID, lineage](spread.WatchEndpoint)
+	askLineage = cluster.Func[identity.UUID, lineage](calls.LineageEndpoint)
 	// lineageTimeout is how long the search for a lineage may take.
 	lineageTimeout = 10 * time.Second
 	// searchPause is the pause before a search that has failed is repeated.

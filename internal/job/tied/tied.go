@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -24,7 +24,7 @@ const (
 	// service is the name under which a node watches its jobs for their followers.
 	service = "tied"
 	// watch runs [Call.Watch] until the follower closes its stream.
-	watch = cluster.Task[Call, cluster.None, cluster.None, cluster.None, cluster.None](spread.WatchEndpoint)
+	watch = cluster.Task[Call, cluster.None, cluster.None, cluster.None, cluster.None](calls.TiedEndpoint)
 	// cancelTimeout is how long a watch waits for the end of a run. The cancel stays in force after it.
 	cancelTimeout = 5 * time.Second
 )

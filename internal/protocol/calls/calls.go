@@ -11,15 +11,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
-
-// NodeEndpoints are those that nodes and pools add to the actors of users. They are listed one by one, because
-// users may have others with the same prefixes.
-var NodeEndpoints = []string{
-	"actor:wait", "actor:holder", "actor:send", "actor:topic", "actor:describe", "actor:slot",
-	spread.Endpoint, spread.BacklogEndpoint, spread.WatchEndpoint,
-}
 
 // HostEndpoints are all endpoints of an actor that starts others. The actors of users may have its prefix, too.
 var HostEndpoints = []string{"start", "condition", "entity", "entity-for", "owned-entity", "per-owner"}
@@ -29,7 +21,7 @@ const tools = "mcp:tools"
 
 // IsInternal reports whether only Tandem itself calls that endpoint of a registered actor.
 func IsInternal(actor, endpoint string) bool {
-	if actor == tools || endpoint == tools || slices.Contains(NodeEndpoints, endpoint) {
+	if actor == tools || endpoint == tools || Has(endpoint, Internal) {
 		return true
 	}
 	return strings.HasPrefix(actor, "kind:") && slices.Contains(HostEndpoints, endpoint)

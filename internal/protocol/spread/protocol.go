@@ -22,10 +22,6 @@ const Endpoint = "pool:line"
 // IsQueue reports whether an endpoint is one of the two at which jobs wait for a worker.
 func IsQueue(endpoint string) bool { return endpoint == BacklogEndpoint || endpoint == Endpoint }
 
-// WatchEndpoint is the endpoint at which a gateway watches a job that has sent it a request. Events, spans and
-// metrics leave these contexts out, too.
-const WatchEndpoint = "pool:watch"
-
 // ProgramSuffix ends the names of the endpoints at which pools run programs. As with a pipe, it is normal that some of
 // their input or output stays unread, so logs leave that out.
 const ProgramSuffix = ":exec"

@@ -1,0 +1,62 @@
+package calls
+
+import "github.com/tandem-actors/tandem/internal/protocol/spread"
+
+// A Flag says how nodes treat one of Tandem's own endpoints.
+type Flag uint8
+
+// The flags.
+const (
+	// Internal endpoints are called only by Tandem. Entrances refuse them, and the history keeps none of their failed calls.
+	Internal Flag = 1 << iota
+	// Quiet endpoints are left out of events, spans and metrics.
+	Quiet
+)
+
+// The endpoints of the services of nodes. Each is at a service of its own.
+const (
+	BackendEndpoint   = releasedName // Carries out the requests about runs for a node without a backend.
+	LineageEndpoint   = releasedName // Tells the lineage of a job.
+	WatchJobEndpoint  = releasedName // Lets a gateway watch a job that has sent it a request.
+	TiedEndpoint      = releasedName // Watches a job for the run that follows it.
+	StandingEndpoint  = releasedName // Tells whether a token still counts.
+	ListWaitsEndpoint = releasedName // Lists which jobs of a node wait for others.
+	BorrowEndpoint    = releasedName // Lends the seat of a waiting job.
+)
+
+// releasedName is the name under which programs and nodes up to release 0.6.0 call and serve those endpoints, so it must
+// stay. A new endpoint gets a name of its own, and a row in ownEndpoints.
+const releasedName = "pool:watch"
+
+// ownEndpoints has the endpoints that nodes and pools add to those of users. They are listed one by one, because users
+// may have others with the same prefixes. A frame has only the name, so rows with one name need the same flags.
+var ownEndpoints = [...]struct {
+	name  string
+	flags Flag
+}{
+	{"actor:wait", Internal | Quiet},
+	{"actor:holder", Internal | Quiet},
+	{"actor:send", Internal},
+	{"actor:topic", Internal | Quiet},
+	{"actor:describe", Internal | Quiet},
+	{"actor:slot", Internal | Quiet},
+	{spread.Endpoint, Internal | Quiet},
+	{spread.BacklogEndpoint, Internal | Quiet},
+	{BackendEndpoint, Internal | Quiet},
+	{LineageEndpoint, Internal | Quiet},
+	{WatchJobEndpoint, Internal | Quiet},
+	{TiedEndpoint, Internal | Quiet},
+	{StandingEndpoint, Internal | Quiet},
+	{ListWaitsEndpoint, Internal | Quiet},
+	{BorrowEndpoint, Internal | Quiet},
+}
+
+// Has reports whether the endpoint with that name has the flag. Those of users have none.
+func Has(endpoint string, flag Flag) bool {
+	for i := range ownEndpoints {
+		if own := &ownEndpoints[i]; own.name == endpoint {
+			return own.flags&flag != 0
+		}
+	}
+	return false
+}
