@@ -16,13 +16,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// The summary of a cancel is stored as an event that has the id of its list in place of a trace. Both stores, also
-// those of release 0.5.0, index and expire such an event, and no explanation of other ids reads it.
-
 const (
-	summaryKind  journal.Kind = "cancel_summary"
-	summaryDelay              = 500 * time.Millisecond // How long the events of a cancel are collected for one write.
-	maxVersions               = 1000                   // How many stored summaries a list reads.
+	summaryDelay = 500 * time.Millisecond // How long the events of a cancel are collected for one write.
+	maxVersions  = 1000                   // How many stored summaries a list reads.
 )
 
 // A cancelList has the summaries of cancels on their way to the store.
@@ -73,13 +69,7 @@ func (l *cancelList) save() {
 		if err != nil { // Its time is absurd, so no list could show it.
 			continue
 		}
-		// The id of an event follows from its node, so equal summaries of several registrars are stored once.
-		sum := sha256.Sum256(data)
-		node := identity.NodeID{Name: "history", UUID: identity.UUID(sum[:])}
-		e := &journal.Event{Kind: summaryKind, Time: s.Time, Trace: listID(s.Owner), Cause: string(data)}
-		// That makes it a routine end, which a full store of any release evicts before anything of a run.
-		e.Canceller, e.Reason = identity.ActorID{Name: node.Name, UUID: node.UUID, Node: node}, "it was idle"
-		changed = append(changed, &store.Entry{Event: e, Node: node})
+		changed = append(changed, store.SummaryEntry(listID(s.Owner), s.Time, data))
 	}
 	if len(changed) > 0 {
 		l.entries.Put(changed, func(error) {}) // Without a callback, the backlog of a large cancel would drop routine ends.
@@ -95,7 +85,7 @@ func (h *History) Cancels(owner string, limit int) (list []cancels.Summary, more
 	for _, e := range found {
 		var s cancels.Summary
 		// A client may choose the id of a list for its trace.
-		if e.Event.Kind == summaryKind && json.Unmarshal([]byte(e.Event.Cause), &s) == nil {
+		if e.IsSummary() && json.Unmarshal(e.AsNote().Data, &s) == nil {
 			versions = append(versions, s)
 		}
 	}

@@ -1,11 +1,15 @@
 package history
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/cancels"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -46,6 +50,27 @@ func TestCancels_areListedOnceAndOutlastTheirRegistrars(t *testing.T) {
 		}
 		if events, _ := restarted.Events(listID("").String()); len(events) > 0 {
 			w.Errorf("explanations get %+v", events)
+		}
+	})
+}
+
+func TestCancels_listsTheNotesOfALaterRelease(t *testing.T) {
+	withEachStore(t, func(w *world, all []*registrar) {
+		summary := cancels.Summary{Time: time.Now(), Reason: "typo", Waiting: 1}
+		data, err := json.Marshal(summary)
+		w.check(err)
+		call := &journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "bob", State: journal.RunFailed, Call: true}}
+		for _, e := range entries(store.SummaryEntry(listID(""), summary.Time, data), store.CallEntry(call)) {
+			w.check(all[0].entries.Write(w.Context(), entries(&store.Entry{Note: e.AsNote()})))
+		}
+		if list, _, err := all[1].Cancels("", 10); err != nil || len(list) != 1 || list[0].Reason != "typo" {
+			w.Errorf("the cancels are %+v, %v", list, err)
+		}
+		if events, _ := all[1].Events(listID("").String()); len(events) > 0 {
+			w.Errorf("explanations get %+v", events)
+		}
+		if got, err := all[1].ReadRecord(queue.CallID(call.Run.ID)); got == nil || got.Run.ID != call.Run.ID {
+			w.Errorf("the record of the call is %+v, %v", got, err)
 		}
 	})
 }

@@ -414,7 +414,7 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 		incomplete = uncertain.Errorf("registrar %s cannot read the stored events", h.cfg.Self.Name)
 	}
 	for _, e := range entries {
-		if e.Event != nil && e.Event.Kind != summaryKind {
+		if e.Event != nil {
 			event := *e.Event
 			// The encoding of an event omits its node, so the entry carries it. Decoded times may be in the local zone,
 			// and answers give them in UTC.
@@ -429,7 +429,7 @@ func (h *History) Events(id string) (events []journal.Event, incomplete error) {
 // and then those of the calls involved (a context is one call). Each step is bounded, because one cancel may reach very
 // many calls.
 func (h *History) readEvents(id string) ([]*store.Entry, error) {
-	all, err := h.entries.Events(h.lifetime, id, maxOwnEvents)
+	all, err := h.eventsAbout(id, maxOwnEvents)
 	// follow appends up to limit events for each of the first maxIDs distinct ids in the events found so far.
 	follow := func(maxIDs, limit int, idOf func(*journal.Event) identity.UUID) {
 		// The zero id means that an event has no such id, and is never followed.
@@ -438,7 +438,7 @@ func (h *History) readEvents(id string) ([]*store.Entry, error) {
 			if next := idOf(e.Event); err == nil && !seen[next] && len(seen) <= maxIDs {
 				seen[next] = true
 				var more []*store.Entry
-				more, err = h.entries.Events(h.lifetime, next.String(), limit)
+				more, err = h.eventsAbout(next.String(), limit)
 				all = append(all, more...)
 			}
 		}
@@ -446,6 +446,13 @@ func (h *History) readEvents(id string) ([]*store.Entry, error) {
 	follow(maxWaves, maxWaveEvents, func(e *journal.Event) identity.UUID { return e.Wave })
 	follow(maxContexts, maxOwnEvents, func(e *journal.Event) identity.UUID { return e.Context })
 	return all, err
+}
+
+// eventsAbout returns the newest events that name id. A client may choose the id of a list of cancels for its trace, so
+// the summaries in that list are left out.
+func (h *History) eventsAbout(id string, limit int) ([]*store.Entry, error) {
+	found, err := h.entries.Events(h.lifetime, id, limit)
+	return slices.DeleteFunc(found, (*store.Entry).IsSummary), err
 }
 
 // IsRunning asks a node whether a context runs there.

@@ -60,7 +60,7 @@ func (b *Box) add(entries []*store.Entry, done func(error)) (fits bool) {
 	defer b.mu.Unlock()
 	fits = len(b.waiters) < maxWaiters
 	for _, e := range entries {
-		isExpendable := done == nil && e.Event != nil && e.Event.IsRoutineEnd()
+		isExpendable := done == nil && e.IsRoutine()
 		if isExpendable && b.usage.Bytes >= b.limit/routineShare {
 			continue
 		}

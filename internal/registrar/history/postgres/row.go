@@ -93,10 +93,6 @@ func (r row) values() [len(columns)]any {
 		}
 	case r.Event != nil:
 		kind = "event"
-		// These are the ids by which the event can be looked up.
-		for _, id := range store.Subjects(r.Event) {
-			subjects += hex.EncodeToString(id[:]) + " "
-		}
 	case r.Claim != nil:
 		kind = "claim"
 		// A claim reserves an idempotency key for a run. Once released, it must not be found by that key.
@@ -116,6 +112,10 @@ func (r row) values() [len(columns)]any {
 		if r.IsCall() {
 			words = strings.Join(r.CallWords(), " ")
 		}
+	}
+	// These are the ids by which an event, or the summary of a cancel, can be looked up.
+	for _, id := range r.Subjects() {
+		subjects += hex.EncodeToString(id[:]) + " "
 	}
 	head, body := encode(r.Entry)
 	// follows is the version that the stored row must still have, or NULL for any. IsPinned exempts the row from
@@ -181,10 +181,10 @@ func account(owner string) string {
 // accountOf returns the name under which the size of e is counted, which is usually that of its owner. Failed calls and
 // routine ends, such as the event that an idle actor stopped, are counted apart, because they are evicted separately.
 func accountOf(e *store.Entry) string {
-	if e.Event != nil && e.Event.IsRoutineEnd() {
+	if e.IsRoutine() {
 		return routineAccount
 	}
-	if e.IsCall() {
+	if e.Expiry() == store.ExpiresAsCall {
 		return callAccount + account(e.Owner())
 	}
 	return account(e.Owner())

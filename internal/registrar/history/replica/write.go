@@ -183,7 +183,8 @@ func (s *Store) senderFor(entries []*store.Entry) *sender {
 	}
 	e := entries[0]
 	isOfAttempt := e.Note != nil && e.Note.Kind == store.NoteAttempt
-	if e.Event != nil || e.IsCall() || isOfAttempt {
+	isInformative := e.Event != nil || e.IsCall() || e.IsSummary()
+	if isInformative || isOfAttempt {
 		return s.events
 	}
 	return s.records

@@ -12,11 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A failed call is a note whose data is its record. So release 0.4 never takes it for a run. It has the kind NoteSize,
-// which ages and is read only by an id that is derived from a batch. Its owner tells it apart.
-
-// callOwner precedes the owner in the note of a call. No name has this character.
-const callOwner = "\x01"
+// callAccount precedes an owner in the name under which its failed calls are counted. No owner has this character. The
+// stored sums of all releases have that name.
+const callAccount = "\x01"
 
 // CallShare returns how many bytes failed calls may use, of a limit. They are not part of its capacity (S25).
 func CallShare(limit int64) int64 { return limit / callParts }
@@ -27,12 +25,17 @@ const callParts = 32
 
 // CallEntry returns the entry for the record of a failed call.
 func CallEntry(r *journal.RunRecord) *Entry {
-	return &Entry{Note: &Note{ID: queue.CallID(r.Run.ID), Kind: NoteSize, Owner: callOwner + r.Run.By, Data: Marshal(r)}}
+	return toEarlierCall(&Entry{Note: callNote(queue.CallID(r.Run.ID), r.Run.By, Marshal(r))})
+}
+
+func callNote(id identity.UUID, owner string, record []byte) *Note {
+	return &Note{ID: id, Kind: NoteCall, Expiry: ExpiresAsCall, Owner: owner, Data: record}
 }
 
 // IsCall reports whether e is a failed call. e may be nil.
 func (e *Entry) IsCall() bool {
-	return e != nil && e.Note != nil && strings.HasPrefix(e.Note.Owner, callOwner)
+	n := e.AsNote()
+	return n != nil && n.Kind == NoteCall
 }
 
 // Call returns the failed call e without the rest of its record. It is zero if e is something else.

@@ -332,18 +332,19 @@ func (x runIndex) trees(roots ...identity.UUID) seeker {
 	return anyOf(sets...)
 }
 
-// Events returns the newest events that help to explain an id, or the end of one; at most limit.
+// Events returns the newest events that help to explain an id, or the end of one; at most limit. For the id
+// of a list of cancels, it also returns the summaries.
 func (s *Store) Events(id string, limit int) []*Entry {
 	found, _ := s.find(search{in: func(t *txn) seeker { return t.ending(id) }, limit: limit, is: Explains(id)})
 	return found
 }
 
 // Explains returns a function that reports whether an entry is an event about id, which may be just the end of an id.
-// An event is about its context, cancel, trace and actor.
+// An event is about its context, cancel, trace and actor. The summary of a cancel counts as one about its list.
 func Explains(id string) func(*Entry) bool {
 	d := idtext.Digits(id)
 	return func(e *Entry) bool {
-		return e.Event != nil && slices.ContainsFunc(Subjects(e.Event), func(of [16]byte) bool { return idtext.EndsWith(of, d) })
+		return slices.ContainsFunc(e.Subjects(), func(of [16]byte) bool { return idtext.EndsWith(of, d) })
 	}
 }
 

@@ -123,9 +123,9 @@ func (e *Entry) keywords() (all []keyword) {
 		if key := e.Record.Key; key != (journal.Hash{}) {
 			all = append(all, hashedKeyword(byKey, string(key[:])))
 		}
-	case e.Event != nil:
+	case e.Event != nil, e.IsSummary():
 		// An event is found by the ids of what it concerns, such as a call, a cancel or a trace.
-		for _, id := range Subjects(e.Event) {
+		for _, id := range e.Subjects() {
 			all = append(all, endKeyword(id))
 		}
 	// This is the record of a failed call.
@@ -147,10 +147,21 @@ func (e *Entry) keywords() (all []keyword) {
 	return all
 }
 
-// Subjects returns the non-zero ids under which `tandem explain` finds the event e: those of its context, its cancel
+// Subjects returns the ids under which e is found, if it is an event or the summary of a cancel.
+func (e *Entry) Subjects() [][16]byte {
+	switch {
+	case e.IsSummary():
+		return [][16]byte{e.AsNote().List}
+	case e.Event != nil:
+		return subjectsOf(e.Event)
+	}
+	return nil
+}
+
+// subjectsOf returns the non-zero ids under which `tandem explain` finds the event e: those of its context, its cancel
 // (Wave) and its trace. The cancel of an actor and the end of a run are also found by e.Actor. A context is one call or
 // stream between two actors, and its opener is the one that started it.
-func Subjects(e *journal.Event) [][16]byte {
+func subjectsOf(e *journal.Event) [][16]byte {
 	ids := [][16]byte{e.Context, e.Wave, e.Trace}
 	switch {
 	// The end of a context is also found by its opener, which may be a request. That is Actor if e.Opener is set.

@@ -1,19 +1,23 @@
 package store
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Note is something that the queue keeps besides its runs. It stays until it is released, and then has no data.
+// A Note is something that the history keeps besides runs and events. A released note has no data.
 type Note struct {
-	ID       identity.UUID `cbor:"1,keyasint"`
-	Kind     NoteKind      `cbor:"2,keyasint"`
-	Revision uint32        `cbor:"3,keyasint,omitempty"` // Of two notes with one id, the higher revision wins.
-	Data     []byte        `cbor:"4,keyasint,omitempty"`
-	Changed  time.Time     `cbor:"5,keyasint,omitzero"`
-	Owner    string        `cbor:"6,keyasint,omitempty"` // Whom it counts against.
+	ID       identity.UUID   `cbor:"1,keyasint"`
+	Kind     NoteKind        `cbor:"2,keyasint"`
+	Revision uint32          `cbor:"3,keyasint,omitempty"` // Of two notes with one id, the higher revision wins.
+	Data     []byte          `cbor:"4,keyasint,omitempty"`
+	Changed  time.Time       `cbor:"5,keyasint,omitzero"`
+	Owner    string          `cbor:"6,keyasint,omitempty"` // Whom it counts against.
+	Expiry   Expiry          `cbor:"7,keyasint,omitempty"` // Read it with [Entry.Expiry].
+	List     journal.TraceID `cbor:"8,keyasint,omitzero"`  // The id under which the summary of a cancel is found.
 }
 
 // A NoteKind says what the data of a note is.
@@ -24,7 +28,7 @@ const (
 	NotePart          NoteKind = iota + 1 // A piece of a large request.
 	NotePool                              // A name for which runs are accepted.
 	NoteBatch                             // The limit or the pause of a batch.
-	NoteSize                              // The size of a batch. It is never released, and ages as a run that has ended does. See also call.go and links.go.
+	NoteSize                              // The size of a batch. It is never released, and ages as a run that has ended does. See also links.go.
 	NoteCheckpoint                        // How long runs have worked, and nodes have been silent.
 	NoteRetryTemplate                     // A run as it was assigned, with the request for its next attempt.
 	NoteAttempt                           // The record of an attempt that was not the last, or one that names the retry of a run. It ages as a size does.
@@ -34,10 +38,43 @@ const (
 	NoteSegment                           // A series of commits that have assigned runs.
 	NoteHold                              // A hold that the next dispatcher must finish.
 	NoteStreaks                           // The latest failures of functions. Registrars write it, and the dispatcher ignores it.
+	NoteCall                              // The record of a failed call.
+	NoteCancelSummary                     // One version of the summary of a cancel.
 )
 
-// ages reports whether notes of this kind are removed by the limits of the history, and never released.
-func (k NoteKind) ages() bool { return k == NoteSize || k == NoteAttempt }
+// An Expiry says when the limits of the history remove a note. So a store also handles kinds that it does not know.
+type Expiry uint8
+
+// The expiries. One of a later release counts as ExpiresAsRun.
+const (
+	ExpiresOnRelease Expiry = iota // No limit removes it until it is released.
+	ExpiresAsRun                   // It ages as a run that has ended does.
+	ExpiresFirst                   // It also ages, and a full store removes it before anything of a run.
+	ExpiresAsCall                  // It also ages, and takes its room from [CallShare].
+)
+
+// AsNote returns the note that e is, or that it stands for in the form of an earlier release. Otherwise, and if e is nil,
+// it returns nil.
+func (e *Entry) AsNote() *Note {
+	if e == nil {
+		return nil
+	}
+	return cmp.Or(fromEarlierCall(e), fromEarlierSummary(e), e.Note)
+}
+
+// Expiry returns how the note e expires. It is zero if e is no note.
+func (e *Entry) Expiry() Expiry {
+	n := e.AsNote()
+	if n == nil {
+		return ExpiresOnRelease
+	}
+	return cmp.Or(n.Expiry, earlierExpiry(n.Kind))
+}
+
+// IsRoutine reports whether e is among the least valuable entries, such as the event that an idle actor has stopped.
+func (e *Entry) IsRoutine() bool {
+	return e.Event != nil && e.Event.IsRoutineEnd() || e.Expiry() == ExpiresFirst
+}
 
 // IsWaiting reports whether e is a run that waits in the queue of the store. No node has it.
 func (e *Entry) IsWaiting() bool {

@@ -36,20 +36,23 @@ func ownerOf(name string) owner {
 // owner returns the hashed owner whose usage includes e. Events of ends that nobody asked for, such as that of an actor
 // that stopped for being idle, share the zero owner, so that they can be evicted first.
 func (e *Entry) owner() owner {
-	if e.Event != nil && e.Event.IsRoutineEnd() {
+	if e.IsRoutine() {
 		return owner{}
 	}
 	return ownerOf(e.Owner())
 }
 
 // Owner returns the owner of a run, of the reservation of an idempotency key (Claim), or of other data of the queue
-// (Note). For an event, it returns who asked for the cancel. Otherwise it returns "".
+// (Note). For an event, it returns who asked for the cancel. Otherwise it returns "". Failed calls count against a name of
+// their own for each owner.
 func (e *Entry) Owner() string {
 	switch {
 	case e.Record != nil:
 		return e.Record.Run.By
 	case e.Claim != nil:
 		return e.Claim.Owner
+	case e.Expiry() == ExpiresAsCall:
+		return callAccount + e.AsNote().Owner
 	case e.Note != nil:
 		return e.Note.Owner
 	case e.Event == nil:
@@ -64,7 +67,7 @@ func (e *Entry) Owner() string {
 // record of an earlier attempt, is never pinned.
 func (e *Entry) IsPinned() bool {
 	if e.Note != nil {
-		return !e.Released && !e.Note.Kind.ages()
+		return !e.Released && e.Expiry() == ExpiresOnRelease
 	}
 	return e.IsOpen() || e.isPending()
 }
@@ -94,7 +97,7 @@ func (s *state) classOf(e *Entry, stamp moment) class {
 	case stamp == neverAges:
 		return pinned
 	// Routine events, which have the zero owner, and failed calls are the least valuable.
-	case e.owner() == owner{}, e.IsCall():
+	case e.owner() == owner{}, e.Expiry() == ExpiresAsCall:
 		return routine
 	}
 	return plain

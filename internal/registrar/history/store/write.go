@@ -56,7 +56,7 @@ func (s *Store) Put(entries []*Entry) {
 		}
 		// With a backlog, skip events about ends that nobody asked for, such as that of an idle actor. There may be
 		// millions, and they must not displace other entries.
-		if s.queuedBytes >= maxRoutine && e.Event != nil && e.Event.IsRoutineEnd() {
+		if s.queuedBytes >= maxRoutine && e.IsRoutine() {
 			continue
 		}
 		if s.queuedBytes >= maxQueued {
