@@ -23,5 +23,13 @@ type Extras struct {
 // HasExtras reports whether p has any [Extras]. p may be nil.
 func (p *Plan) HasExtras() bool { return p != nil && p.Extras != Extras{} }
 
+// Extras returns those of the plan of w, or zero if it has none.
+func (w *Waiting) Extras() Extras {
+	if w.Plan == nil {
+		return Extras{}
+	}
+	return w.Plan.Extras
+}
+
 // ErrOutOfReach refuses a job of an app's owner the work of an actor that the job may not call.
 var ErrOutOfReach = &RefusedError{NotAllowed, "that involves work at an actor which this job may not call; add the actor to calls of the job's app or pool"}

@@ -66,7 +66,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	// Record whether the endpoint is known to exist, which later tells a mistyped name from a pool that is merely down.
 	// Checked says that the client verified it, but is also set if no node answered. So it counts only for actors whose
 	// pools never declared their endpoints (Variants is nil). With a deploy wait, no node has checked the endpoint.
-	isVerified := a.Checked && known.Variants == nil && extrasOf(&a.Waiting).DeployWait <= 0
+	isVerified := a.Checked && known.Variants == nil && a.Waiting.Extras().DeployWait <= 0
 	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || isVerified)
 	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
 	return s.accept(a)
@@ -100,10 +100,9 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 		a.Record.NoArgs = true
 		r.Summary = ""
 	}
-	// A plan has options such as delays and retries. The suffix hides the run from old dispatchers, which would ignore
-	// them.
+	// A client may have chosen an endpoint that looks marked. The run must be the same now as when it is loaded.
+	a.Waiting = *withoutMarks(&a.Waiting)
 	if p := a.Waiting.Plan; p != nil {
-		markPlan(&a.Waiting)
 		if runopt.IsList(r.After) {
 			a.Waiting.AfterEnd = &queue.Outcome{State: listIsOpen}
 		}

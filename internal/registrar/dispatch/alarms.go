@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -12,11 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// planSuffix follows the stored endpoint of a run with a plan. Nothing keeps a leftover registrar of release 0.4 from
-// serving a queue in PostgreSQL, and it knows no plans. With the suffix, it finds no actor for such a run. If it
-// rewrites the run without the plan, the suffix reveals the loss (Q20).
-const planSuffix = " (needs newer registrars)"
-
 const (
 	// Limit (runs): Time for which a retry waits for another machine: {}. Then the same machine may take it.
 	avoidFor = 10 * time.Second
@@ -24,10 +18,7 @@ const (
 	clockStep = 2 * time.Second
 )
 
-var (
-	expired  = ending{state: journal.RunDeadline, reason: "it has expired before it could begin"}
-	planLost = ending{state: journal.RunFailed, reason: "a registrar of release 0.4 has dropped its options; update all registrars, and start it again"}
-)
+var expired = ending{state: journal.RunDeadline, reason: "it has expired before it could begin"}
 
 // An alarmTable knows when each waiting run must be looked at again: its delay ends, it expires, or its retry may go
 // back to the node where it failed.
@@ -51,10 +42,11 @@ func isLater(e *store.Entry) bool {
 	return e.Waiting.IsDelayed || waitsForRun || hasLostPlan(e.Waiting)
 }
 
-// hasLostPlan reports whether the stored run has had a plan, which a registrar of release 0.4 has dropped. Such a run
-// must fail, because it would otherwise begin without its delay or its dependency.
-func hasLostPlan(w *queue.Waiting) bool {
-	return w.Plan == nil && strings.HasSuffix(w.Endpoint, planSuffix)
+// allowAlarms gives w an empty plan if it has none, because only runs with a plan have alarms.
+func allowAlarms(w *queue.Waiting) {
+	if w.Plan == nil {
+		w.Plan = new(queue.Plan)
+	}
 }
 
 // expiryOf returns the deadline for starting r, or zero if there is none. The deadline applies only to the first

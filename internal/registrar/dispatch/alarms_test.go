@@ -81,20 +81,6 @@ func TestUnique_Q17HoldsForOneOwnerWhileTheRunIsOpen(t *testing.T) {
 	})
 }
 
-func TestPlan_Q20IsCarriedOutUnlessItWasDropped(t *testing.T) {
-	inWorld(t, func(w *world) {
-		a := w.join("a", "job")
-		kept, dropped := w.add(retries(1, 0)), w.add(retries(1, 0))
-		if w.entries[kept].Waiting.Endpoint == "job" {
-			w.Error("a dispatcher that knows no plans would offer the run")
-		}
-		w.entries[dropped].Waiting.Plan = nil
-		w.newTerm()
-		w.takes(a, kept)
-		w.is(journal.RunFailed, dropped)
-	})
-}
-
 func TestMemory_Q1IsKeptForOwnersWithFewRuns(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.join("a", "job")

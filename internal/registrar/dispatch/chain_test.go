@@ -29,22 +29,6 @@ func cancelsChain(run identity.UUID) *queue.Tree {
 	return &queue.Tree{Root: run, Cancel: c, Chain: c.ID}
 }
 
-func TestExtras_Q20OutlastAnOlderRegistrar(t *testing.T) {
-	inWorld(t, func(w *world) {
-		a := w.join("a", "job")
-		stored := w.entries[w.add(afterAll(false))].Waiting
-		if stored.Endpoint == "job"+planSuffix {
-			w.Error("a dispatcher that knows no extras would offer the run")
-		}
-		stored.Plan.Extras = queue.Extras{}
-		w.newTerm()
-		w.pass(0)
-		if got := w.ask(wants(a, 1)).Assigned[0].Waiting; got.Endpoint != "job" || !got.Plan.HasExtras() {
-			w.Errorf("the node gets %q with %+v, want job with its extras", got.Endpoint, got.Plan)
-		}
-	})
-}
-
 func TestList_Q20IsNoWaitForAnOlderDispatcher(t *testing.T) {
 	inWorld(t, func(w *world) {
 		e := w.entries[w.add(afterAll(false, w.add(), w.add()))]

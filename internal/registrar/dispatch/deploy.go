@@ -59,7 +59,7 @@ func deployNeeds(w *queue.Waiting) (mismatched string, wait order.DeployWait) {
 		wait = order.Waits
 	case !w.Deploy.Until.IsZero():
 		wait = order.HasWaited
-	case extrasOf(w).DeployWait > 0:
+	case w.Extras().DeployWait > 0:
 		wait = order.MayWait
 	}
 	return strings.Join(keys, ""), wait
@@ -85,9 +85,6 @@ func (s *queueState) undoBegin(e *store.Entry, r queue.Return) *store.Entry {
 		e.Waiting.Parts, e.Waiting.Size = nil, len(w.Request)
 	} else if t.IsHeld {
 		e.Restored = true
-	}
-	if w.Plan != nil {
-		markPlan(e.Waiting)
 	}
 	return e
 }
@@ -122,7 +119,7 @@ func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
 // beginDeployWait lets w wait for that long, unless its wait has begun earlier.
 func (rd *round) beginDeployWait(w *queue.Waiting, wait time.Duration) {
 	if wait > 0 && w.Deploy.Until.IsZero() {
-		markPlan(w) // Only runs with a plan have alarms.
+		allowAlarms(w)
 		w.Deploy.Until, w.Deploy.IsWaiting = rd.timeAfter(wait), true
 	}
 }
@@ -156,7 +153,7 @@ func (s *queueState) beginDeployWaits(ids []identity.UUID) {
 	}
 	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
 		if s.stillWaits(e) {
-			s.advance(e, func(w *queue.Waiting) { s.round.beginDeployWait(w, extrasOf(w).DeployWait) })
+			s.advance(e, func(w *queue.Waiting) { s.round.beginDeployWait(w, w.Extras().DeployWait) })
 		}
 		return true
 	}})
@@ -165,7 +162,7 @@ func (s *queueState) beginDeployWaits(ids []identity.UUID) {
 // mayAwaitEndpoint reports whether a is accepted without a check of its endpoint, because a deploy may bring that.
 // Clients find out by refusals whether a name is a program or a function, so that holds only for functions.
 func (pt *poolTable) mayAwaitEndpoint(a *queue.Add) bool {
-	if extrasOf(&a.Waiting).DeployWait <= 0 || strings.HasSuffix(a.Waiting.Endpoint, spread.ProgramSuffix) {
+	if a.Waiting.Extras().DeployWait <= 0 || strings.HasSuffix(a.Waiting.Endpoint, spread.ProgramSuffix) {
 		return false
 	}
 	subqueue := subqueueOf(&a.Record.Run)

@@ -77,8 +77,8 @@
 //	    jobs that the cancel of a batch or an owner has met start no run either.
 //	Q19 A run that waits for a run, a batch or a tree begins after its success, and is
 //	    otherwise canceled, unless any end will do. A cycle is refused.
-//	Q20 A dispatcher of release 0.4 starts no run with a plan. If it drops the plan, the
-//	    run fails. One of release 0.5.0 starts no run with extras, and cannot drop them.
+//	Q20 A run that an earlier release has stored has all its options. If a dispatcher of
+//	    release 0.4 has dropped its plan, the run fails.
 //	Q21 The cause of a wait is known, or left out. It names no work of another owner, and
 //	    takes no read of the store and no commit.
 //	Q22 A tree shares the existing runs that its starts have got. Its end and outcome
@@ -145,7 +145,7 @@
 // gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them.
 // hold_begin.go puts them on hold, and hold.go releases them. status.go and why.go describe the queue.
 // chain.go finds the steps of a chain. entities.go has what differs for the runs of entities.
-// deploy.go finds code that fits a run.
+// deploy.go finds code that fits a run. earlier.go reads what earlier releases have stored.
 // Each other subject has a type that owns its state:
 //
 //	keyTable         keys.go        idempotency keys, and repeats of a start

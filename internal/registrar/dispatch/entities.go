@@ -20,7 +20,7 @@ const returnPause = time.Second
 func (pt *poolTable) checkKind(a *queue.Add) queue.Answer {
 	subqueue := subqueueOf(&a.Record.Run)
 	switch last := pt.lookup(subqueue.Actor).Pool; {
-	case extrasOf(&a.Waiting).DeployWait > 0:
+	case a.Waiting.Extras().DeployWait > 0:
 		return refusal(queue.Invalid, "the run of an entity cannot wait for a deploy, because its key decides where it works; leave out deploy-wait")
 	case a.Checked:
 		return queue.Answer{}
@@ -39,7 +39,7 @@ func (rd *round) delayReturned(e *store.Entry) {
 	if !lease.IsEntity(r.Actor.Name) || rd.hasCome(r.Expires) {
 		return
 	}
-	markPlan(w)
+	allowAlarms(w)
 	w.Pause = returnPause + rand.N(3*returnPause)
 	w.IsDelayed, r.NotBefore = true, rd.timeAfter(w.Pause)
 	if r.Expires.IsZero() {

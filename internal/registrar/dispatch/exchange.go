@@ -155,10 +155,8 @@ func (s *queueState) assign(taken map[identity.UUID]pick) {
 		if s.putBehindHolder(e) {
 			continue
 		}
-		// The node's copy of the request includes any extra time that the client has to reconnect, and names the
-		// endpoint without the suffix that keeps older registrars from assigning a run whose options they do not know.
+		// The node's copy of the request includes any extra time that the client has to reconnect.
 		waiting := s.readers.withReaderTime(e)
-		unmarkPlan(&waiting)
 		s.dequeue(e)
 		// An actor takes the run, which proves that the endpoint exists.
 		s.pools.noteEndpoint(subqueueOf(&e.Record.Run).Actor, waiting.Endpoint, true)

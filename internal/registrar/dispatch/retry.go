@@ -86,6 +86,7 @@ func (rt *retryTable) adopt(n *store.Note) {
 	if queue.Unmarshal(n.Data, t) != nil {
 		return
 	}
+	t.Waiting, t.Kept = withoutMarks(t.Waiting), withoutMarks(t.Kept)
 	// Moves is the version of a run, and grows with each attempt. A nil template costs zero.
 	if old := rt.templates[t.Run.ID]; old == nil || old.Run.Moves <= t.Run.Moves {
 		rt.templates[t.Run.ID] = t
@@ -233,9 +234,7 @@ func (rt *retryTable) keepAttempt(end *journal.RunRecord) {
 func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *store.Entry {
 	r, w := t.Run, *t.request()
 	w.Deploy = queue.Deploy{} // Each attempt may meet a deploy of its own.
-	// A retry needs a plan (the scheduling options) for its delay. Dispatchers of release 0.4 ignore plans, and the
-	// suffix keeps them from finding an actor for the run.
-	markPlan(&w)
+	allowAlarms(&w)
 	w.Pause, w.Avoid = t.Policy.Pause(r.Attempt-w.Requeues, rand.Float64()), r.Actor.Node.Name
 	switch {
 	case end.Run.State == journal.RunLost:

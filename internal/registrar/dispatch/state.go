@@ -63,7 +63,7 @@ type queueState struct {
 func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	now := time.Now()
 	s := &queueState{
-		cfg: cfg, round: &round{store: term, now: now},
+		cfg: cfg, round: &round{store: plainTerm{term}, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 	}
 	s.spans = newCancelSpans(cfg)
@@ -304,10 +304,10 @@ func orderOf(e *store.Entry) *order.Run {
 	// A run restored from a backup is held until an operator releases it, because it may have run already.
 	o := &order.Run{ID: r.ID, SortID: e.SortID, Group: r.Group, Kind: order.Kind{Actor: actorname.Queue(r.Actor.Name), By: r.By, Batch: r.Batch, Priority: r.Priority, IsOnHold: e.Restored}}
 	if w := e.Waiting; w != nil {
-		o.Endpoint = endpointOf(w)
+		o.Endpoint = w.Endpoint
 		// Order is the position in its group, Replace cancels the group's older runs, and AtOnce limits its batch.
 		o.Order = w.Order
-		o.Replace, o.Reach = w.Replace, extrasOf(w).Reach
+		o.Replace, o.Reach = w.Replace, w.Extras().Reach
 		o.AtOnce = w.AtOnce
 		// A run that an operator released is exempt from the limit on waiting time.
 		o.WasOnHold = w.Released

@@ -85,7 +85,7 @@ func (s *queueState) holderOf(a *queue.Add) (last *store.Entry) {
 			last = e
 		}
 	}
-	if last == nil || last.IsWaiting() || !extrasOf(&a.Waiting).UniqueWhileWaiting {
+	if last == nil || last.IsWaiting() || !a.Waiting.Extras().UniqueWhileWaiting {
 		return last
 	}
 	a.Waiting.Follows = last.ID()

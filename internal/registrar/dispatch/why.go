@@ -23,7 +23,7 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	if !isQueued(e) {
 		return nil, nil
 	}
-	r, o := &e.Record.Run, orderOf(e)
+	r, o := &e.Record.Run, orderOf(plainEntry(e))
 	switch {
 	// The run was restored from a copy that may be outdated, such as a backup.
 	case o.IsOnHold:
