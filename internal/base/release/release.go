@@ -34,13 +34,23 @@ const firstWithServices = "0.6.0"
 // with runs proves that it is one of ours, and all that it sends about runs must be understood for good.
 func HasServices(version string) bool { return !isBefore(version, firstWithServices) }
 
-// isBefore reports whether version is of an earlier release than limit, which is a constant of this package.
+// Meets reports whether a process with this version is of the release least or a later one. An empty least is met by
+// all. One of an unknown form is met by none, because only a later release can have introduced that form.
+func Meets(version, least string) bool {
+	if least == "" {
+		return true
+	}
+	_, isKnown := parse(least)
+	return isKnown && !isBefore(version, least)
+}
+
+// isBefore reports whether version is of an earlier release than limit, which must have a known form.
 func isBefore(version, limit string) bool {
 	if version == "" {
 		return true
 	}
 	reported, ok := parse(version)
-	oldest, _ := parse(limit) // Tests check the constants.
+	oldest, _ := parse(limit)
 	return ok && slices.Compare(reported[:], oldest[:]) < 0
 }
 

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
@@ -143,6 +145,12 @@ type Waiting struct {
 	Plan       *Plan         `cbor:"13,keyasint,omitempty"`
 	// Span is that of the client, if Replace is set. The cancel of the older runs is its child.
 	Span telemetry.Carrier `cbor:"40,keyasint,omitzero"`
+
+	// MinRelease is the first release whose dispatcher may start the run, such as "0.8.0". Empty stands for all.
+	MinRelease string `cbor:"70,keyasint,omitempty"`
+	// LaterOptions has the options that later releases add. A server drops each field that it does not know when it copies
+	// an entry, but keeps these bytes.
+	LaterOptions cbor.RawMessage `cbor:"71,keyasint,omitzero"`
 
 	// The dispatcher sets the following fields.
 

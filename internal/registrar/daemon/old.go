@@ -102,6 +102,18 @@ func oldRegistrars(s discovery.Status) (refusals []string) {
 	return refusals
 }
 
+// versionsOf returns the version of each other registrar, by its name and address. It includes those that have vanished, because
+// they may come back. The version is empty while it is unknown.
+func versionsOf(s discovery.Status) map[string]string {
+	versions := make(map[string]string)
+	for _, m := range slices.Concat(s.Missing, s.Members) {
+		if m.ID != s.ID && !isReplaced(s, m) {
+			versions[m.Name+" at "+m.Addr] = m.Version
+		}
+	}
+	return versions
+}
+
 // refuseOldProcesses logs the registrars and nodes whose release is too old to work with this one, and drains those
 // nodes, until ctx is done. Each is logged only once while it stays.
 func (r *registrar) refuseOldProcesses(ctx context.Context) {

@@ -3,6 +3,7 @@ package daemon
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -202,5 +203,15 @@ func TestRegistrar_drainsAnOldNodeButNoProgram(t *testing.T) {
 	}
 	if begun, by := program.State(); begun {
 		t.Errorf("the program drains %v", by)
+	}
+}
+
+func TestVersionsOf_includesVanishedRegistrars(t *testing.T) {
+	t.Parallel()
+	s := statusAmong("new unknown")
+	s.Missing = []discovery.Member{{Name: "off", Addr: "host:9", Version: "0.6.0"}, {Name: "replaced", Addr: "host:1", Version: "0.6.0"}}
+	want := map[string]string{"new at host:1": release.Version, "unknown at host:2": "", "off at host:9": "0.6.0"}
+	if got := versionsOf(s); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

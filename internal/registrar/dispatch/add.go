@@ -32,6 +32,9 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 		}
 		return answer
 	}
+	if refused := s.cfg.checkServers(&a.Waiting); refused.Refusal != 0 {
+		return refused
+	}
 	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {
 		return refused
 	}
@@ -87,6 +90,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r.Node = identity.NodeID{}
 	r.To = identity.NodeID{}
 	r.LostAfter, r.KilledAfter = 0, 0
+	a.Waiting.LaterOptions = nil // A run that needs no later release has none.
 	// The client may have tried to start the run directly on a node. Forget that node, so that its silence cannot get
 	// the queued run declared lost.
 	s.untrack(r.ID)

@@ -35,11 +35,12 @@ func newAlarmTable(rd *round) *alarmTable {
 	return &alarmTable{round: rd, monotonicDue: make(map[identity.UUID]time.Time), lastRead: rd.now}
 }
 
-// isLater reports whether the waiting run e must not start yet: it is delayed, depends on unfinished work, or is about
-// to fail because its stored options were lost.
+// isLater reports whether the waiting run e must not start yet: it is delayed, depends on unfinished work, needs a
+// later release, or is about to fail because its stored options were lost.
 func isLater(e *store.Entry) bool {
 	waitsForRun := hasOpenDependency(e) || isFollower(e)
-	return e.Waiting.IsDelayed || waitsForRun || hasLostPlan(e.Waiting)
+	lacksOptions := hasLostPlan(e.Waiting) || needsLaterRelease(e.Waiting)
+	return e.Waiting.IsDelayed || waitsForRun || lacksOptions
 }
 
 // allowAlarms gives w an empty plan if it has none, because only runs with a plan have alarms.

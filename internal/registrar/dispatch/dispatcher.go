@@ -40,6 +40,8 @@ type Config struct {
 	Gone func(g queue.Gone, answer func(queue.Answer))
 	// KeptCancels returns the cancels that clients have left for a silent node. It may be nil.
 	KeptCancels func(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error)
+	// Versions returns the version of each other server, or "" if that is unknown. It may be nil.
+	Versions func() map[string]string
 
 	started time.Time            // When Start was called.
 	traces  trace.TracerProvider // If nil, it is the global one.

@@ -113,6 +113,9 @@
 //	Q35 Prefetched runs are recalled for a higher priority, for a pause or a limit of
 //	    their batch, for the cancel of their owner, and when the queue has none of their
 //	    kind left for other actors.
+//	Q36 A run is accepted only if all servers have its MinRelease. An older dispatcher
+//	    neither starts nor ends a waiting run, and keeps its options and its position in
+//	    its group. Only a cancel from when a node had the run still ends it.
 //
 // Schedules have these rules:
 //
@@ -146,6 +149,7 @@
 // hold_begin.go puts them on hold, and hold.go releases them. status.go and why.go describe the queue.
 // chain.go finds the steps of a chain. entities.go has what differs for the runs of entities.
 // deploy.go finds code that fits a run. earlier.go reads what earlier releases have stored.
+// later.go has the runs that need a later release.
 // Each other subject has a type that owns its state:
 //
 //	keyTable         keys.go        idempotency keys, and repeats of a start

@@ -278,6 +278,9 @@ func (pt *poolTable) expireVariants(d nameData) {
 // checkTemplate refuses a schedule whose runs no actor would accept, and otherwise returns the zero Answer. a.Checked
 // means only that the client saw the endpoint on a live actor, so the owner's permission is checked regardless.
 func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
+	if refused = pt.cfg.checkServers(&a.Waiting); refused.Refusal != 0 {
+		return refused
+	}
 	subqueue := subqueueOf(&a.Record.Run)
 	if lease.IsEntity(subqueue.Actor) {
 		return pt.checkKind(a)

@@ -25,6 +25,8 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	}
 	r, o := &e.Record.Run, orderOf(plainEntry(e))
 	switch {
+	case needsLaterRelease(e.Waiting):
+		return waitForRelease(e.Waiting), nil
 	// The run was restored from a copy that may be outdated, such as a backup.
 	case o.IsOnHold:
 		return &journal.Wait{Cause: journal.WaitHold, Text: "it is on hold until an operator releases it, because it may have run already"}, nil
