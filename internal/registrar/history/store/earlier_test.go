@@ -22,7 +22,8 @@ func inNewForm(e *Entry) *Entry { return &Entry{Note: e.AsNote()} }
 func TestEarlier_writesTheFormsOfRelease060(t *testing.T) {
 	t.Parallel()
 	record := &journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "alice/ci", State: journal.RunFailed}}
-	id, data, at := queue.CallID(record.Run.ID), Marshal(record), time.Unix(1e9, 0)
+	id, data := queue.CallID(record.Run.ID), Marshal(record)
+	at := time.Unix(1e9, 0)
 	sum := sha256.Sum256([]byte("{}"))
 	node := identity.NodeID{Name: "history", UUID: identity.UUID(sum[:])}
 	event := &Entry{Node: node, Event: &journal.Event{
