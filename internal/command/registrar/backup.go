@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -165,9 +164,6 @@ func save(f *os.File, from io.Reader) (store.Backup, error) {
 func explainBackup(err error) error {
 	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && refusal.Type == "urn:tandem:stale" {
 		return cli.Errorf(cli.Degraded, staleHint, "%w", err)
-	}
-	if refusal, ok := errors.AsType[*httpapi.StatusError](err); ok && strings.Contains(refusal.Error(), "with_keys") {
-		return cli.Errorf(cli.Failed, "update the servers; until then, leave out --with-keys, and copy keys/ from a server's state directory", "the server is too old to back up its keys")
 	}
 	return asking.Explain(err)
 }

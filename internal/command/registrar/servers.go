@@ -56,8 +56,6 @@ func explainServers(err error) error {
 		return cli.Errorf(cli.Failed, "see which are up with: tandem servers", "%s", e.Detail)
 	case e.Type == "urn:tandem:not-found":
 		return cli.Errorf(cli.NotFound, "see their names with: tandem servers", "%s", e.Detail)
-	case e.Status == http.StatusNotFound:
-		return cli.Errorf(cli.Failed, "release 0.5 cannot do this; update the servers", "%w", e)
 	}
 	return explainServer(err)
 }
