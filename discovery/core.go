@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 // A core is the state machine of a registrar, and makes all of its decisions. [core.Step] takes an input and
@@ -241,14 +242,14 @@ func (c *core) flushEvents(now time.Time) {
 	}
 }
 
-// degraded returns why answers may be stale or evictions are suspended, or "" if the registrar is healthy.
-func (c *core) degraded(now time.Time) string {
-	why := c.evictionBlocked(now)
-	if missing := c.registrars.missing(); why != "" && missing != "" {
-		why += "; it misses " + missing
+// degraded returns why answers may be stale or evictions are suspended, or zero if the registrar is healthy.
+func (c *core) degraded(now time.Time) finding.Finding {
+	why := c.evictionBlocker(now)
+	if missing := c.registrars.missing(); why.Text != "" && missing != "" {
+		why.Text += "; it misses " + missing
 	}
-	if why == "" && c.massFailure {
-		why = massFailureReason(c.failing, c.live)
+	if why.Text == "" && c.massFailure {
+		why = finding.Finding{Code: finding.MassFailure, Text: massFailureReason(c.failing, c.live)}
 	}
 	return why
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 // Timeouts and limits of rules 6, 7 and 11 (see doc.go). A registrar usually learns of a dead
@@ -116,29 +117,32 @@ func (r *registry) recordAlive(now time.Time, inst *instance) {
 
 // evictionBlocked returns why this registrar must not suspect or evict any instance now, or "" if it may. In each
 // of these cases, a failed probe could be the registrar's own fault (rule 11).
-func (c *core) evictionBlocked(now time.Time) string {
+func (c *core) evictionBlocked(now time.Time) string { return c.evictionBlocker(now).Text }
+
+// evictionBlocker is evictionBlocked as a finding.
+func (c *core) evictionBlocker(now time.Time) (f finding.Finding) {
 	known, alive := c.registrars.count()
 	switch {
 	case c.draining:
-		return "draining: others judge"
+		f.Text = "draining: others judge"
 	case c.busError != "":
-		return "bus down: " + c.busError
+		f.Text = "bus down: " + c.busError
 	case now.Before(c.pausedUntil):
-		return "bus down: until a moment ago"
+		f.Text = "bus down: until a moment ago"
 	// Five ticks are missing, so this process was paused or its loop was blocked.
 	case now.Sub(c.lastTick) > c.beat:
-		return "stopped: it has not looked around lately"
+		f.Text = "stopped: it has not looked around lately"
 	case now.Before(c.warmAt):
-		return "starting: it may not have heard all nodes yet"
+		f.Text = "starting: it may not have heard all nodes yet"
 	// Exactly half is enough, so that one of two registrars can go on alone.
 	case 2*alive < known:
-		return fmt.Sprintf("isolated: it sees %d of %d registrars", alive, known)
+		f.Code = finding.Isolated
+		f.Text = fmt.Sprintf("isolated: it sees %d of %d registrars", alive, known)
 	// The health score improves only by probing other members, so it is ignored when there are none.
 	case c.health >= maxHealth && alive > 1:
-		return fmt.Sprintf("overloaded: the gossip has a health score of %d", c.health)
-	default:
-		return ""
+		f.Text = fmt.Sprintf("overloaded: the gossip has a health score of %d", c.health)
 	}
+	return f
 }
 
 // requestProbe makes inst due for a probe. That has no effect if this registrar has never heard inst (rule 7). A

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 )
 
 func TestCore_massFailureSuspendsAllEvictions_I12(t *testing.T) {
@@ -25,14 +28,16 @@ func TestCore_massFailureSuspendsAllEvictions_I12(t *testing.T) {
 	for _, a := range all[:4] {
 		b.wantState("in a mass failure", a, StateSuspect)
 	}
-	if got := b.degraded(b.now); !strings.HasPrefix(got, "mass failure: 4 of 10") {
+	if got := b.degraded(b.now).Text; !strings.HasPrefix(got, "mass failure: 4 of 10") {
 		t.Errorf("degraded %q, want a mass failure", got)
 	}
+	why := b.degraded(b.now)
+	findingtest.Check(t, why.Errorf("%s", why.Text), finding.MassFailure)
 	for _, a := range all {
 		b.heartbeat(a)
 	}
 	b.pass(0)
-	if got := b.degraded(b.now); got != "" {
+	if got := b.degraded(b.now).Text; got != "" {
 		t.Errorf("degraded %q when all are back, want nothing", got)
 	}
 }
@@ -151,7 +156,7 @@ func TestCore_massFailureDelaysEvictionsForAMinute_I12(t *testing.T) {
 		for _, a := range all[:dead] {
 			b.wantState("after the minute", a, StateEvicted)
 		}
-		if why, nodes := b.degraded(b.now), b.mayWork(b.now); why != "" || len(nodes) != len(all)-dead {
+		if why, nodes := b.degraded(b.now).Text, b.mayWork(b.now); why != "" || len(nodes) != len(all)-dead {
 			t.Errorf("%d dead: degraded %q, and lists ask %v; want nothing, and only the living", dead, why, nodes)
 		}
 		all[0].head.Inc++

@@ -249,11 +249,10 @@ func compareActors(a, b identity.ActorID) int {
 	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node.Name, b.Node.Name), compareUUIDs(a.UUID, b.UUID))
 }
 
-// report fills in the part of s that the core knows.
+// report fills in the part of s that the core knows, except Degraded.
 func (c *core) report(now time.Time, s *Status) {
 	s.BusError = c.busError
 	s.Draining = c.draining
-	s.Degraded = c.degraded(now)
 	s.Known, _ = c.registrars.count()
 	s.Missing = c.registrars.dead()
 	s.Malformed += c.malformed // s already counts the messages that could not be decoded.

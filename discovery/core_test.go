@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 )
 
 // A bench steps one core by hand.
@@ -253,9 +254,11 @@ func TestCore_evictionsAreBlockedWhileItsViewMayBeWrong_I6(t *testing.T) {
 		}
 		b.failProbe(a, true, "")
 		b.wantState(want, a, StateUp)
-		if got := b.degraded(b.now); !strings.HasPrefix(got, want) {
+		if got := b.degraded(b.now).Text; !strings.HasPrefix(got, want) {
 			t.Errorf("degraded %q, want %s", got, want)
 		}
+		why := b.degraded(b.now)
+		findingtest.Check(t, why.Errorf("%s", why.Text))
 		b.take()
 		b.step(input{via: testUUID('r', 1).String(), message: &message{Kind: kindVoteRequest, Node: a.head.Node.UUID, Round: 7}})
 		if out := b.take(); len(out) != 1 || out[0].messages[0].State != voteAbstain {

@@ -65,6 +65,12 @@ func (r *Registrar) Internal(door.Key) registrarDoor { return registrarDoor{r} }
 // registrar, so they must be fast.
 type registrarDoor struct{ registrar *Registrar }
 
+// Troubles returns Status.Degraded and Status.StateError as errors that carry their findings. Both may be nil.
+func (d registrarDoor) Troubles() (degraded, unsaved error) {
+	_, degraded, unsaved = d.registrar.status()
+	return degraded, unsaved
+}
+
 // EachNode calls f for each instance that the registrar lists, in no order.
 func (d registrarDoor) EachNode(f func(node identity.NodeID, version string, isEvicted bool)) {
 	r := d.registrar

@@ -122,7 +122,7 @@ type Registrar struct {
 	retrying           sync.WaitGroup         // runs retryDisconnects
 	retried            chan struct{}          // closed when retryDisconnects returns; nil if that never ran
 	saved              string                 // the state as last saved; used by saveLoop, then by Close
-	stateErr           atomic.Pointer[string] // why the last save failed, or nil
+	stateErr           atomic.Pointer[error]  // why the last save failed, or nil
 	unsubscribe        []func()
 	leaveQueries       func()          // also in unsubscribe; may be called twice
 	stopDirectory      func()          // may be called twice

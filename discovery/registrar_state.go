@@ -145,8 +145,7 @@ func (r *Registrar) recordSave(err error) {
 	was := r.stateErr.Load()
 	switch {
 	case err != nil:
-		why := err.Error()
-		r.stateErr.Store(&why)
+		r.stateErr.Store(&err)
 		if was == nil {
 			// Log: The registrar still works. Check space and permissions of `--state-dir`.
 			r.cfg.Logger.Error("state is not saved", slog.Any("error", err))

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
@@ -46,7 +47,13 @@ type Status struct {
 
 // Status returns the state of the registrar.
 func (r *Registrar) Status() Status {
-	s := Status{
+	s, _, _ := r.status()
+	return s
+}
+
+// status also returns s.Degraded and s.StateError as errors that carry their findings.
+func (r *Registrar) status() (s Status, degraded, unsaved error) {
+	s = Status{
 		Name: r.cfg.Name, ID: r.id, Realm: r.subjects.Realm(), Started: r.started.UTC(), Members: []Member{},
 		Dropped: r.dropped.Load(), Malformed: r.malformed.Load(), Advisories: *r.advisories.Load(), Version: release.Version,
 	}
@@ -59,25 +66,33 @@ func (r *Registrar) Status() Status {
 		s.Malformed += malformed
 	}
 	if why := r.stateErr.Load(); why != nil {
-		s.StateError = *why
+		unsaved = *why
+		s.StateError = unsaved.Error()
 	}
+	var why finding.Finding
 	r.onLoop(func() {
 		// Only the loop writes these counters, so reading them here needs no lock.
 		s.Events, s.Evictions = r.history.last, r.history.evicted
-		r.core.report(time.Now(), &s)
+		now := time.Now()
+		r.core.report(now, &s)
+		why = r.core.degraded(now)
 	})
 	// Degraded gives one reason. The core's comes before the next two, and a bus that is down overrides all.
-	if s.Degraded == "" && r.gossip != nil {
-		s.Degraded = r.gossip.AloneWarning()
+	if why.Text == "" && r.gossip != nil {
+		why.Text = r.gossip.AloneWarning()
 	}
-	if s.Degraded == "" && r.cfg.Split != nil {
-		s.Degraded = r.cfg.Split()
+	if why.Text == "" && r.cfg.Split != nil {
+		why = finding.Finding{Code: finding.Split, Text: r.cfg.Split()}
 	}
 	if err := r.cfg.Bus.Err(); err != nil { // The core learns of an outage only at its next tick.
 		s.BusError = err.Error()
-		s.Degraded = "bus down: " + s.BusError
+		why = finding.Finding{Text: "bus down: " + s.BusError}
 	}
-	return s
+	s.Degraded = why.Text
+	if s.Degraded != "" {
+		degraded = why.Errorf("%s", why.Text)
+	}
+	return s, degraded, unsaved
 }
 
 // PingAt reports whether the gossip of another registrar answers over UDP at that IP address and port.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
@@ -117,11 +119,23 @@ func TestRoll_advisesARestartOnlyIfThatShrinksTheGroup(t *testing.T) {
 		g := newGroup("a", voters, false)
 		g.look(0, Default, Others{Alive: []string{"b"}})
 		g.look(time.Minute, Default, Others{Lost: []string{"b"}})
-		got := strings.Join(new(roll).problems(time.Minute, &g), ". ")
+		err := new(roll).check(time.Minute, &g)
+		findingtest.Check(t, err, finding.FewVoters)
+		got := err.Error()
 		if !strings.Contains(got, "start b again") || strings.Contains(got, "restart a") != want {
 			t.Errorf("--voters %d: %s", voters, got)
 		}
 	}
+}
+
+func TestRoll_hasTheFindingsOfItsText(t *testing.T) {
+	t.Parallel()
+	g := newGroup("a", 3, false)
+	g.look(0, Default, Others{Alive: []string{"b", "c"}})
+	r := roll{asked: time.Minute, answers: map[string]heard{"b": {at: time.Minute, problem: "x"}, "c": {}}}
+	findingtest.Check(t, r.check(time.Minute, &g), finding.NoVote)
+	r.answers["c"] = heard{at: time.Minute, problem: "y"}
+	findingtest.Check(t, r.check(time.Minute, &g), "")
 }
 
 func TestRule11_aRaisedNumberCountsWithoutARestart(t *testing.T) {
@@ -147,7 +161,9 @@ func TestRule15_aGroupFollowsAShorterListWhenOldPromisesAreOver(t *testing.T) {
 	g.look(0, wait, Others{Alive: others, List: list})
 	for now := time.Second; now < 2*recovered; now += time.Second {
 		if now == recovered {
-			if got := strings.Join(new(roll).problems(now, &g), ". "); !strings.HasSuffix(got, "run: tandem servers recover a") {
+			err := new(roll).check(now, &g)
+			findingtest.Check(t, err, finding.FewVoters)
+			if got := err.Error(); !strings.HasSuffix(got, "run: tandem servers recover a") {
 				t.Errorf("the advice is %q", got)
 			}
 			list = serverlist.List{Names: []string{"a"}, Size: 1, Gone: others}

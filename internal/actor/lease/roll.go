@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 const (
@@ -75,12 +77,21 @@ func (s *Server) receiveRoll(_, _ string, data []byte) {
 
 // Check returns which registrars do not vote and what to do about it, or nil. The wait after a start is no problem.
 func (s *Server) Check() (err error) {
-	s.do(func(now moment) {
-		if problems := s.roll.problems(now.since, &s.voter.group); len(problems) > 0 {
-			err = errors.New(strings.Join(problems, ". "))
-		}
-	})
+	s.do(func(now moment) { err = s.roll.check(now.since, &s.voter.group) })
 	return err
+}
+
+// check returns the problems as one error, or nil. They are separate findings only if another finding may explain one.
+func (r *roll) check(now time.Duration, g *group) error {
+	problems := r.problems(now, g)
+	if len(problems) == 0 {
+		return nil
+	}
+	all := finding.Join(". ", problems...)
+	if slices.ContainsFunc(problems, func(err error) bool { return finding.In(err).Code != "" }) {
+		return all
+	}
+	return errors.New(all.Error())
 }
 
 // LacksMajority reports whether too few of the configured voters are alive to grant a name. [Server.Check] then says
@@ -93,13 +104,13 @@ func (s *Server) LacksMajority() (lacks bool) {
 	return lacks
 }
 
-func (r *roll) problems(now time.Duration, g *group) (problems []string) {
-	add := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
+func (r *roll) problems(now time.Duration, g *group) (problems []error) {
+	add := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	if problem := g.problem(); problem != "" {
 		add("%s", problem)
 	}
 	if g.exceedsList() {
-		return append(problems, "the list of servers has become shorter, and the voters follow once earlier leases have expired")
+		return append(problems, errors.New("the list of servers has become shorter, and the voters follow once earlier leases have expired"))
 	}
 	var absent, up []string
 	for _, name := range g.names {
@@ -115,7 +126,8 @@ func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 		countsDiffer := g.voters > 0 && a.voters > 0 && a.voters != max(g.voters, g.alive)
 		switch {
 		case r.asked-a.at >= rollTimeout:
-			add("registrar %s does not vote: its NATS is not linked, or its release is too old; link or update it", name)
+			problems = append(problems, finding.About(finding.NoVote, name).Errorf(
+				"registrar %s does not vote: its NATS is not linked, or its release is too old; link or update it", name))
 		case a.problem != "":
 			add("%s", a.problem)
 		case countsDiffer && a.at-g.steady >= rollTimeout: // They may differ for a moment after the group has changed.
@@ -127,22 +139,25 @@ func (r *roll) problems(now time.Duration, g *group) (problems []string) {
 	}
 	// Gossip may not have noticed all failures yet, and the advice would change with the majority.
 	isSettled := now-g.steady >= rollTimeout || len(absent) > 0 && !g.list.HasMajority(up)
+	few := finding.Finding{Code: finding.FewVoters, Missing: max(1, g.size()-g.alive)}
 	switch size := g.size(); {
 	case len(absent) > 0 && g.alive >= g.voters && 2*g.alive > size:
 		add("%s still counts as a voter, so names need %d of %d; stop no other registrar until that ends, within a minute",
 			strings.Join(absent, ", "), size/2+1, size)
 	case len(g.list.Down(up)) > 0 && isSettled:
-		add("%d of %d voters are alive, and names need %d; start the others (%s), or if they are gone for good, %s",
-			g.alive, size, size/2+1, strings.Join(g.list.Down(up), ", "), g.list.Advice(up))
+		few.IfGone = "if they are gone for good, " + g.list.Advice(up)
+		problems = append(problems, few.Errorf("%d of %d voters are alive, and names need %d; start the others (%s), or %s",
+			g.alive, size, size/2+1, strings.Join(g.list.Down(up), ", "), few.IfGone))
 	case len(absent) > 0:
 		names, orElse := strings.Join(absent, ", "), ""
+		few.Restart = "start " + names + " again, or a replacement with the same --name"
 		if size > g.voters { // A restart forgets the members beyond that number.
-			orElse = fmt.Sprintf("; if you are sure that %s will not run again, restart %s instead", names, g.self)
+			few.Restart += fmt.Sprintf("; if you are sure that %s will not run again, restart %s instead", names, g.self)
 		} else if 2*g.alive <= size {
-			orElse = "; if they are gone for good, " + g.list.Advice(up)
+			few.IfGone = "if they are gone for good, " + g.list.Advice(up)
+			orElse = "; " + few.IfGone
 		}
-		add("%d of %d voters are alive, and names need %d; start %s again, or a replacement with the same --name%s",
-			g.alive, size, size/2+1, names, orElse)
+		problems = append(problems, few.Errorf("%d of %d voters are alive, and names need %d; %s%s", g.alive, size, size/2+1, few.Restart, orElse))
 	case g.alive < size && now >= rollTimeout:
 		add("registrar %s has --voters %d, but has met only %d; start the others, and check the addresses of its peers", g.self, g.voters, g.alive)
 	case g.alive > max(g.voters, 1):

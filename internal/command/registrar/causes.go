@@ -3,10 +3,11 @@ package registrar
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 // This file reduces what all registrars have found to its causes, so that check prints each once.
@@ -14,29 +15,36 @@ import (
 // maxSubjects is how many further nodes, registrars or ports a cause names.
 const maxSubjects = 8
 
-// A cause is a finding, together with all others of its kind.
+// A cause is a finding, together with all others that are like it.
 type cause struct {
-	finding
+	finding.Finding
+	advice   string   // Taken from its effects, and printed after its subjects.
 	subjects []string // That of the finding comes first.
+	hosts    []string // Those of the subjects.
 	rows     []int    // The indexes of the registrars that have reported it.
 }
 
-// causes returns the findings of all registrars without their effects, and those of one kind as one.
+// causes returns the findings of all registrars without their effects, and those that are alike as one.
 func (c checkResult) causes() (all []*cause) {
 	for row, s := range c.Registrars {
-		for _, f := range withPortsAtSplit(withoutEffects(s.found)) {
+		kept := withPortsAtSplit(withoutEffects(s.found))
+		firstDown := slices.IndexFunc(kept, isDown)
+		for k, f := range kept {
 			if c.explainerOf(f, s) != "" {
 				continue
 			}
-			i := slices.IndexFunc(all, func(known *cause) bool { return known.isLike(f) })
+			i := slices.IndexFunc(all, func(known *cause) bool { return areAlike(known.Finding, f) })
 			if i < 0 {
-				i, all = len(all), append(all, &cause{finding: f})
+				i, all = len(all), append(all, &cause{Finding: f})
 			}
-			if f.kind.name == kindNoMajority && f.hasAdvice() && !all[i].hasAdvice() {
-				all[i].text = f.text
+			if f.Code == finding.NoMajority && f.IfGone != "" && all[i].IfGone == "" {
+				all[i].Finding = f
 			}
-			all[i].advice = cmp.Or(all[i].advice, f.advice)
-			all[i].subjects = appendNew(all[i].subjects, f.subject)
+			if k == firstDown {
+				all[i].advice = cmp.Or(all[i].advice, adviceOfEffects(s.found))
+			}
+			all[i].subjects = appendNew(all[i].subjects, f.Subject)
+			all[i].hosts = appendNew(all[i].hosts, f.Host)
 			all[i].rows = appendNew(all[i].rows, row)
 		}
 	}
@@ -45,27 +53,26 @@ func (c checkResult) causes() (all []*cause) {
 
 // explainerOf returns the name of the registrar that f is about, if its own findings explain why reporter has found f.
 // Otherwise it returns "". A bad disk leaves a history behind, and a registrar that is cut off takes the others for dead.
-func (c checkResult) explainerOf(f finding, reporter registrarHealth) string {
-	name := registrarIn(f.subject)
-	i := slices.IndexFunc(c.Registrars, func(s registrarHealth) bool { return s.Name == name })
+func (c checkResult) explainerOf(f finding.Finding, reporter registrarHealth) string {
+	i := slices.IndexFunc(c.Registrars, func(s registrarHealth) bool { return slices.Contains(f.Registrars, s.Name) })
 	if i < 0 {
 		return ""
 	}
-	theirs := c.Registrars[i].found
-	if f.kind.name == kindBehind && hasKind(theirs, kindDisk, kindFile, kindUnwritten) {
+	name, theirs := c.Registrars[i].Name, c.Registrars[i].found
+	if f.Code == finding.Behind && hasCode(theirs, finding.Disk, finding.File, finding.Unwritten) {
 		return name
 	}
-	missesReporter := func(o finding) bool { return o.kind.name == kindDown && registrarIn(o.subject) == reporter.Name }
-	isCutOff := hasKind(reporter.found, kindIsolated) && !hasKind(theirs, kindIsolated)
-	if f.kind.name == kindDown && isCutOff && slices.ContainsFunc(theirs, missesReporter) {
+	missesReporter := func(o finding.Finding) bool { return isDown(o) && slices.Contains(o.Registrars, reporter.Name) }
+	isCutOff := hasCode(reporter.found, finding.Isolated) && !hasCode(theirs, finding.Isolated)
+	if isDown(f) && isCutOff && slices.ContainsFunc(theirs, missesReporter) {
 		return name
 	}
 	return ""
 }
 
-// hasKind reports whether one of found is of one of the named kinds.
-func hasKind(found []finding, names ...string) bool {
-	return slices.ContainsFunc(found, func(f finding) bool { return slices.Contains(names, f.kind.name) })
+// hasCode reports whether one of found has one of the codes.
+func hasCode(found []finding.Finding, codes ...finding.Code) bool {
+	return slices.ContainsFunc(found, func(f finding.Finding) bool { return slices.Contains(codes, f.Code) })
 }
 
 // appendNew appends v unless all has it.
@@ -78,8 +85,8 @@ func appendNew[T comparable](all []T, v T) []T {
 
 // describe returns the text of one, with its further subjects and the further registrars that have reported it.
 func (c checkResult) describe(one *cause) string {
-	text := one.text
-	if one.isWarning {
+	text := one.Text
+	if one.IsWarning {
 		text = "warning: " + text
 	}
 	if more := one.subjects[1:]; len(more) > 0 {
@@ -133,8 +140,7 @@ func (c checkResult) whys() []string {
 func (c checkResult) isDownAt(one *cause, addr string) bool {
 	host := hostOfURL(addr)
 	answers := func(s registrarHealth) bool { return s.Name != "" && hostOfURL(s.Addr) == host }
-	namesHost := func(subject string) bool { return strings.Contains(subject, " at "+net.JoinHostPort(host, "")) }
-	return one.kind.name == kindDown && slices.ContainsFunc(one.subjects, namesHost) && !slices.ContainsFunc(c.Registrars, answers)
+	return isDown(one.Finding) && slices.Contains(one.hosts, host) && !slices.ContainsFunc(c.Registrars, answers)
 }
 
 // hostOfURL returns the host in addr without its port, or "" if addr is no URL.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -14,6 +15,28 @@ import (
 
 func TestCheck_printsEachCauseOnce(t *testing.T) {
 	t.Parallel()
+	checkCauses(t, func(*httpapi.Status, *httpapi.Reach) {}, func(a, b string) bool { return a == b })
+}
+
+// No text in capitals has the wording of 0.6.0, so only the findings can give the same result.
+func TestCheck_readsNoTextOfARegistrarWithFindings(t *testing.T) {
+	t.Parallel()
+	reword := func(texts []string) (reworded []string, found []finding.Finding) {
+		for _, f := range finding.OfEarlier(texts...) {
+			f.Text = strings.ToUpper(f.Text)
+			found = append(found, f)
+		}
+		return finding.Texts(found), found
+	}
+	checkCauses(t, func(status *httpapi.Status, reach *httpapi.Reach) {
+		reach.Problems, reach.Findings = reword(reach.Problems)
+		status.Warnings, status.Findings = reword(status.Warnings)
+		finding.AsWarnings(status.Findings)
+	}, strings.EqualFold)
+}
+
+// checkCauses checks what is printed if change is applied to answers that have only texts.
+func checkCauses(t *testing.T, change func(*httpapi.Status, *httpapi.Reach), isSame func(got, want string) bool) {
 	const down = "registrar c at c.example:7946 answers neither by gossip nor by NATS: start it"
 	const noMajority = "the history has no majority: start the others"
 	const waits = "; the history, keys and the queue wait for it"
@@ -26,7 +49,14 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 	row := func(name string, warnings []string, faults ...string) registrarHealth {
 		s, status := registrarHealth{Addr: "https://" + name + ".example:8400"}, httpapi.Status{Warnings: warnings}
 		status.Name, status.Version = name, release.Version
-		s.describe(status, faults, queueState{})
+		var queued queueState
+		if i := slices.Index(faults, queue.ErrNoDispatcher.Error()); i >= 0 {
+			queued = queueState{QueueError: faults[i], errorCode: finding.NoQueue}
+			faults = slices.Delete(slices.Clone(faults), i, i+1)
+		}
+		reach := httpapi.Reach{Problems: faults}
+		change(&status, &reach)
+		s.describe(status, reach, queued)
 		return s
 	}
 	effects := []string{copyOf("c"), "2 of 3 voters are alive, and names need 2"}
@@ -123,13 +153,14 @@ func TestCheck_printsEachCauseOnce(t *testing.T) {
 		},
 	} {
 		c := checkResult{Registrars: tt.rows}
-		if got := c.whys(); !slices.Equal(got, tt.want) {
+		got := c.whys()
+		if !slices.EqualFunc(got, tt.want, isSame) {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
 		}
 		c.failWarnings()
 		for _, printed := range []string{c.line(), fmt.Sprint(c.Table().Rows)} {
-			if strings.Count(printed, tt.want[0]) != 1 {
-				t.Errorf("%s: --strict prints %q, want %q once", name, printed, tt.want[0])
+			if strings.Count(printed, got[0]) != 1 {
+				t.Errorf("%s: --strict prints %q, want %q once", name, printed, got[0])
 			}
 		}
 	}

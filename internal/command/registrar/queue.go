@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -37,7 +38,8 @@ type queueState struct {
 	Queue      *queue.Status `json:"queue,omitempty"`
 	QueueError string        `json:"queue_error,omitempty"` // Why Queue is unknown.
 
-	silent []string // Describes the nodes with unknown runs.
+	errorCode finding.Code      // That of QueueError.
+	silent    []finding.Finding // Describes the nodes with unknown runs.
 }
 
 // askQueue asks for the state of the queue. A failure is part of the result.
@@ -46,21 +48,33 @@ func (a *asker) askQueue(ctx context.Context, c *httpapi.Client) queueState {
 	case errors.Is(err, queue.ErrNoQueue):
 		return queueState{}
 	case errors.Is(err, queue.ErrNoDispatcher):
-		return queueState{QueueError: err.Error()}
+		return queueState{QueueError: err.Error(), errorCode: finding.NoQueue}
 	case err != nil:
 		return queueState{QueueError: "the state of the queue is unknown: " + err.Error()}
 	default:
-		return queueState{Queue: &status, silent: queue.DescribeSilent(status.Silent, time.Now(), asking.ForCluster(a.cmd))}
+		return queueState{Queue: &status, silent: a.describeSilent(status.Silent)}
 	}
+}
+
+// describeSilent returns findings about nodes with unknown runs. If there are many, the last one only counts the rest.
+func (a *asker) describeSilent(nodes []queue.SilentNode) (all []finding.Finding) {
+	for _, text := range queue.DescribeSilent(nodes, time.Now(), asking.ForCluster(a.cmd)) {
+		all = append(all, finding.Finding{Text: text})
+	}
+	for i, n := range queue.NamedSilent(nodes) {
+		all[i].Code = finding.SilentNode
+		all[i].Subject = fmt.Sprintf("node %v", n.Node)
+	}
+	return all
 }
 
 // isHeldUp reports whether runs wait behind unknown ones. Only then is a silent node a fault: a laptop may sleep.
 func (s queueState) isHeldUp() bool { return s.Queue != nil && s.Queue.Total().Behind > 0 }
 
 // faults returns what keeps queued runs from beginning.
-func (s queueState) faults() []string {
+func (s queueState) faults() []finding.Finding {
 	if s.QueueError != "" {
-		return []string{s.QueueError}
+		return []finding.Finding{{Code: s.errorCode, Text: s.QueueError}}
 	}
 	if s.isHeldUp() {
 		return s.silent
@@ -69,16 +83,16 @@ func (s queueState) faults() []string {
 }
 
 // warnings returns the advice about a queue that is served.
-func (s queueState) warnings() (all []string) {
+func (s queueState) warnings() (all []finding.Finding) {
 	if s.Queue != nil {
 		for _, problem := range s.Queue.Problems() {
-			all = append(all, cli.Named(problem))
+			all = append(all, finding.Finding{Text: cli.Named(problem)})
 		}
 	}
 	if !s.isHeldUp() {
 		all = append(all, s.silent...)
 	}
-	return all
+	return finding.AsWarnings(all)
 }
 
 // rows returns the rows of the command status.
@@ -104,7 +118,7 @@ func (s queueState) rows(now time.Time) (rows [][]string) {
 			texts = append(texts, text)
 		}
 	}
-	for _, text := range slices.Concat(texts, s.faults(), s.warnings()) {
+	for _, text := range slices.Concat(texts, finding.Texts(s.faults()), finding.Texts(s.warnings())) {
 		rows = append(rows, []string{"queue", text})
 	}
 	return rows

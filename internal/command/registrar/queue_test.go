@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -67,6 +68,9 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 	} {
 		got := checkQueue(t, c.answer)
 		found := got.Registrars[0].findings()
+		if hasCode(got.Registrars[0].found, finding.NoQueue) != (name == "no dispatcher") {
+			t.Errorf("%s: the findings are %+v", name, got.Registrars[0].found)
+		}
 		if got.Healthy != (name != "no dispatcher") || (found == "") != (c.want == "") || !strings.Contains(found, c.want) {
 			t.Errorf("%s: got %+v; want the problem %q", name, got, c.want)
 		}
@@ -121,6 +125,9 @@ func TestCheck_failsWhileUnknownRunsHoldUpOthers(t *testing.T) {
 		})
 		if got.Healthy != (behind == 0) {
 			t.Errorf("with %d runs behind, healthy is %t", behind, got.Healthy)
+		}
+		if f := got.Registrars[0].found[0]; f.Code != finding.SilentNode || f.Subject != "node b" || f.IsWarning != got.Healthy {
+			t.Errorf("with %d runs behind, the finding is %+v", behind, f)
 		}
 		command := fmt.Sprintf("registrar declare-dead --node %v --reason gone --registrar %s", node.UUID, got.Registrars[0].Addr)
 		for _, want := range []string{"node b is silent", "settled by 1970-01-01T00:00:00Z", command} {

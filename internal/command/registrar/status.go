@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
@@ -36,6 +37,7 @@ func statusCommand() *cobra.Command {
 			if err != nil {
 				return fullStatus{}, err
 			}
+			own.Findings = nil // They only repeat the texts.
 			return fullStatus{status(own), a.askQueue(ctx, c)}, nil
 		})
 		if err != nil {
@@ -144,14 +146,14 @@ type registrarHealth struct {
 	Warnings           []string  `json:"warnings,omitempty"` // Advice and past losses.
 	OwnersNote         string    `json:"owners_note,omitempty"`
 
-	id          identity.UUID // Zero if nothing answers at Addr.
-	isUnchecked bool          // Via cannot ask it, or need not.
-	cannotServe bool          // It runs, but has refused the check.
-	found       []finding     // What Reason and Warnings consist of, if the registrar has answered.
+	id          identity.UUID     // Zero if nothing answers at Addr.
+	isUnchecked bool              // Via cannot ask it, or need not.
+	cannotServe bool              // It runs, but has refused the check.
+	found       []finding.Finding // What Reason and Warnings consist of, if the registrar has answered.
 }
 
 // describe fills in what a registrar has said about itself, about what it cannot reach, and about the queue.
-func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued queueState) {
+func (s *registrarHealth) describe(status httpapi.Status, reach httpapi.Reach, queued queueState) {
 	s.id = status.ID
 	s.Name = status.Name
 	s.Nodes = status.Nodes
@@ -162,11 +164,18 @@ func (s *registrarHealth) describe(status httpapi.Status, reach []string, queued
 		s.Reason = release.TooOld("registrar " + status.Name).Error()
 		return
 	}
-	problems := slices.Concat(reach, faults(status), queued.faults())
+	problems := slices.Concat(reach.Problems, faults(status), finding.Texts(queued.faults()))
 	s.Reason = strings.Join(problems, "; ")
 	s.Healthy = s.Reason == ""
-	s.Warnings = slices.Concat(status.Warnings, queued.warnings())
-	s.found = append(parseFindings(problems, false), parseFindings(s.Warnings, true)...)
+	s.Warnings = slices.Concat(status.Warnings, finding.Texts(queued.warnings()))
+	// A registrar that sends findings has one for each text.
+	if len(reach.Findings) == 0 {
+		reach.Findings = finding.OfEarlier(reach.Problems...)
+	}
+	if len(status.Findings) == 0 {
+		status.Findings = append(finding.OfEarlier(faults(status)...), finding.AsWarnings(finding.OfEarlier(status.Warnings...))...)
+	}
+	s.found = faultsFirst(slices.Concat(reach.Findings, status.Findings, queued.faults(), queued.warnings()))
 }
 
 // findings returns the faults and then the warnings, or "".
@@ -240,7 +249,7 @@ func (c *checkResult) addOthers(others [][]registrarHealth) {
 func (c *checkResult) explainRefusal(others []registrarHealth) {
 	isUnknown := func(s registrarHealth) bool { return s.Name == "" }
 	to := slices.IndexFunc(c.Registrars, isUnknown)
-	from := slices.IndexFunc(others, func(s registrarHealth) bool { return !c.has(s.id) && hasKind(s.found, kindDisk, kindFile) })
+	from := slices.IndexFunc(others, func(s registrarHealth) bool { return !c.has(s.id) && hasCode(s.found, finding.Disk, finding.File) })
 	if s := &c.Registrars[to]; s.cannotServe && from >= 0 && !slices.ContainsFunc(c.Registrars[to+1:], isUnknown) {
 		s.Name, s.found = others[from].Name, others[from].found
 		s.Reason += "; " + others[from].Reason
@@ -294,10 +303,11 @@ func (a *asker) checkOne(ctx context.Context, addr string, list *checklist) (s r
 	wg.Go(func() { queued = a.askQueue(timed, c) })
 	reach, err := c.Reach(timed)
 	if err != nil {
-		reach.Problems = []string{"it did not finish trying the ports of the others, which takes 4 seconds if one is closed: " + err.Error()}
+		reach.Findings = finding.Of(fmt.Errorf("it did not finish trying the ports of the others, which takes 4 seconds if one is closed: %w", err))
+		reach.Problems = finding.Texts(reach.Findings)
 	}
 	wg.Wait()
-	s.describe(status, reach.Problems, queued)
+	s.describe(status, reach, queued)
 	return s, others, context.Cause(ctx)
 }
 
@@ -308,7 +318,7 @@ func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) boo
 	s.TookMS = time.Since(began).Milliseconds()
 	s.isUnchecked = false
 	if err == nil {
-		s.describe(checkup.Status, checkup.Problems, queueState{})
+		s.describe(checkup.Status, checkup.Reach, queueState{})
 		return true
 	}
 	refusal, isRefusal := errors.AsType[*httpapi.StatusError](err)
@@ -322,8 +332,8 @@ func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) boo
 // faults returns the problems in the status of a registrar, without those that it lists as warnings.
 func faults(s httpapi.Status) []string {
 	state := cmp.Or(s.Degraded, s.NotReady, s.BusError)
-	if alive := max(len(s.Members), 1); state == "" && alive < s.Known {
-		state = fmt.Sprintf("it sees only %d of %d registrars", alive, s.Known)
+	if err := s.CheckMembers(); err != nil && state == "" {
+		state = err.Error()
 	}
 	problems := []string{state, s.StateError, s.History.Error, s.Clock.Problem, s.VotersError, s.TokensError, s.CertificateError}
 	return slices.DeleteFunc(problems, func(p string) bool { return p == "" || slices.Contains(s.Warnings, p) })

@@ -66,7 +66,7 @@ func TestCheck_showsWarningsAndFailsOnlyIfStrict(t *testing.T) {
 func TestCheck_failsForARegistrarWithoutAVersion(t *testing.T) {
 	t.Parallel()
 	var s registrarHealth
-	s.describe(httpapi.Status{Status: discovery.Status{Name: "r"}}, nil, queueState{})
+	s.describe(httpapi.Status{Status: discovery.Status{Name: "r"}}, httpapi.Reach{}, queueState{})
 	if want := release.TooOld("registrar r").Error(); s.Healthy || s.Reason != want {
 		t.Errorf("got %+v, want %q", s, want)
 	}
@@ -120,5 +120,21 @@ func TestCheck_asksOnlyAboutUnnamedRegistrarsAndOnce(t *testing.T) {
 	c, err := a.checkAll(t.Context())
 	if err != nil || !c.Healthy || len(c.Registrars) != 4 || len(c.Unchecked) > 0 || checkups.Load() != 1 {
 		t.Errorf("after %d checkups, the result is %+v, %v; want all four well after one", checkups.Load(), c, err)
+	}
+}
+
+func TestStatus_printsNoFindings(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"name":"r","voters_error":"x","findings":[{"text":"x"}]}`)
+	}))
+	t.Cleanup(server.Close)
+	var out strings.Builder
+	cmd := statusCommand()
+	cmd.SetOut(&out)
+	cmd.SetArgs([]string{"-o", "json", "--registrar", server.URL})
+	if err := cmd.ExecuteContext(t.Context()); err != nil || !strings.Contains(out.String(), "voters_error") || strings.Contains(out.String(), "findings") {
+		t.Errorf("got %q, %v; want only the texts", &out, err)
 	}
 }

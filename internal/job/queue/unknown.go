@@ -72,11 +72,14 @@ func MostUrgent(nodes []SilentNode, limit int) []SilentNode {
 	return nodes[:min(len(nodes), limit)]
 }
 
+// NamedSilent returns the nodes that [DescribeSilent] names, in its order.
+func NamedSilent(nodes []SilentNode) []SilentNode { return MostUrgent(nodes, maxNamed) }
+
 // DescribeSilent describes up to maxNamed nodes that do not answer, and counts the others in a last text. Nodes that
 // hold up runs come first. Each text ends with a hint at the command that declares the node's runs lost, which finish
 // adapts to the reader.
 func DescribeSilent(nodes []SilentNode, now time.Time, finish func(hint string) string) (texts []string) {
-	for _, n := range MostUrgent(nodes, maxNamed) {
+	for _, n := range NamedSilent(nodes) {
 		texts = append(texts, n.Describe(now)+"; "+finish(HintSettle(n.Node)))
 	}
 	if len(nodes) > maxNamed {

@@ -3,11 +3,12 @@ package fitness
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
 	"syscall"
+
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 	probeFile   = ".disk-probe"
 )
 
-var errDiskHangs = errors.New("its disk does not answer")
+var errDiskHangs = finding.Disk.Errorf("its disk does not answer")
 
 // A Disk probes the disk of a directory in the background. Only one probe runs at a time, so a disk that hangs holds
 // one goroutine. It is not safe for concurrent use.
@@ -71,7 +72,7 @@ func writeProbe(path string) error {
 func deviceFault(err error) error {
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.EROFS, syscall.ENXIO, syscall.ENODEV, syscall.ESTALE, syscall.ENOTCONN} {
 		if errors.Is(err, errno) {
-			return fmt.Errorf("its disk has failed: %w", errno)
+			return finding.Finding{Code: finding.Disk, Cause: errno.Error()}.Errorf("its disk has failed: %w", errno)
 		}
 	}
 	return nil

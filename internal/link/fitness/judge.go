@@ -3,13 +3,12 @@ package fitness
 import (
 	"bytes"
 	"cmp"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 // Round is the time between two calls of [Judge.Decide].
@@ -23,7 +22,7 @@ const (
 	evidenceRounds = 10 // So long a server believes that another one works.
 )
 
-var errNoDispatcher = errors.New("it reaches no registrar that serves the queue")
+var errNoDispatcher = finding.CannotServe.Errorf("it reaches no registrar that serves the queue")
 
 // A Summary is what a server says about itself.
 type Summary struct {
@@ -144,7 +143,11 @@ func (j *Judge) count(name string, fault error) {
 	}
 	j.sound = 0
 	if j.faulty++; j.faulty >= troubleRounds {
-		j.verdict.Trouble = fmt.Errorf("registrar %s cannot serve: %w", name, fault)
+		f := finding.In(fault)
+		if f.Code == finding.Disk {
+			f.Subject = "registrar " + name
+		}
+		j.verdict.Trouble = f.Errorf("registrar %s cannot serve: %w", name, fault)
 		j.verdict.IsFailing = true
 	}
 }
@@ -192,7 +195,7 @@ func (p peers) checkDispatcher(self Summary) error {
 func (p peers) checkLinks(self Summary) error {
 	for _, other := range p.relayed {
 		if other.outranks(self) {
-			return fmt.Errorf("its link to registrar %s is cut", other.Name)
+			return finding.CutLink.Errorf("its link to registrar %s is cut", other.Name)
 		}
 	}
 	return nil

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 )
 
 var errFault = errors.New("a fault")
@@ -183,4 +186,18 @@ func TestJudge_aServerThatNeverReportsMayLead(t *testing.T) {
 		s.Judge = Judge{}
 	}
 	w.settles("www")
+}
+
+func TestJudge_troubleHasTheFindingOfItsText(t *testing.T) {
+	t.Parallel()
+	cut := peers{relayed: []Summary{{Name: "b", CanServe: true, Links: 1}}}.checkLinks(Summary{})
+	for fault, want := range map[error]finding.Code{
+		errDiskHangs: finding.Disk, deviceFault(syscall.EIO): finding.Disk, errNoDispatcher: finding.CannotServe, cut: finding.CutLink,
+	} {
+		var j Judge
+		for range troubleRounds {
+			j.count("a", fault)
+		}
+		findingtest.Check(t, j.verdict.Trouble, want)
+	}
 }

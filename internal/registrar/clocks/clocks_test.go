@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -57,7 +59,8 @@ func TestMonitor_namesTheOddClockUntilItIsCorrected_rules2and3(t *testing.T) {
 		all[2].ahead.Store(int64(2 * time.Hour))
 		time.Sleep(round)
 		for i, offset := range []float64{0, 0, 7200} {
-			want := Report{2, offset, "the clock of registrar r3 is 2h0m0s ahead of r1 and r2: set it right, for example with NTP"}
+			want := Report{2, offset, "the clock of registrar r3 is 2h0m0s ahead of r1 and r2: set it right, for example with NTP", "r3"}
+			findingtest.Check(t, want.Err(), finding.Clock)
 			if got := all[i].Report(); got != want {
 				t.Errorf("r%d reports %+v, want %+v", i+1, got, want)
 			}

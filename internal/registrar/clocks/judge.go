@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 // A Report says how the clocks of the registrars compare. The zero value is that of a registrar that is alone.
@@ -18,6 +20,16 @@ type Report struct {
 	Offset float64
 	// Problem names the clocks that differ by more than [Limit], or is empty.
 	Problem string
+	// Odd is the first of those registrars.
+	Odd string
+}
+
+// Err returns Problem as an error that carries its finding, or nil.
+func (r Report) Err() error {
+	if r.Problem == "" {
+		return nil
+	}
+	return finding.Finding{Code: finding.Clock, Subject: "registrar " + r.Odd}.Errorf("%s", r.Problem)
 }
 
 // A reading is the range in which a clock is ahead of that of this registrar. It is in seconds, because a Duration
@@ -67,6 +79,7 @@ func judge(readings []reading) Report {
 	var odd []string
 	for _, r := range readings {
 		if !r.agreesWith(reference) {
+			report.Odd = cmp.Or(report.Odd, r.name)
 			odd = append(odd, fmt.Sprintf("the clock of registrar %s is %s %s", r.name, describe(r.aheadOf(reference)), strings.Join(majority, " and ")))
 		}
 	}

@@ -4,18 +4,18 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
 )
 
-var errMinority = errors.New("its NATS server is not linked to those of the other registrars")
+var errMinority = finding.CutLink.Errorf("its NATS server is not linked to those of the other registrars")
 
 // maxWitnesses is how many reports in a round are enough to know that another server works.
 const maxWitnesses = 16

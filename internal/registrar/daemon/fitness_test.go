@@ -24,7 +24,7 @@ func TestLongRegistrar_sendsItsNodesAwayUntilItCanServe(t *testing.T) {
 	defer n.Close()
 
 	second.stopMesh()
-	second.mesh.split.Store(&partition{text: "split", isMinority: true})
+	second.mesh.split.Store(&partition{err: errors.New("split"), isMinority: true})
 	testkit.Eventually(t, "it is not ready", func() bool { return errors.Is(second.cfg.Fitness.Ready(), errMinority) })
 	testkit.Eventually(t, "both connections of the node move", func() bool { return strings.Count(log.String(), "broker connection restored") == 2 })
 	second.mesh.split.Store(nil)

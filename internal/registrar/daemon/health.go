@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -29,6 +31,16 @@ func (r *registrar) startClocks() (err error) {
 		return others
 	}})
 	return err
+}
+
+// registryTroubles returns why the registry is degraded, and why its state is not saved.
+func (r *registrar) registryTroubles() (degraded, unsaved error) {
+	degraded, unsaved = r.discovery.Internal(door.Key{}).Troubles()
+	isSplit := degraded != nil && finding.In(degraded).Code == finding.Split
+	if split := r.mesh.split.Load(); split != nil && isSplit {
+		return split.err, unsaved // The registry gets only its text, and not the names of the registrars.
+	}
+	return degraded, unsaved
 }
 
 // A checkupAnswer is what a registrar says about itself to another.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 // meshEvery is how often a registrar checks for new NATS servers to link to.
@@ -40,8 +41,8 @@ type mesh struct {
 // A partition means that other registrars are alive, but their NATS servers are not linked to this one. Nodes on
 // one side cannot reach nodes on the other.
 type partition struct {
-	text       string // the message for operators, which names those registrars
-	isMinority bool   // this registrar is on the smaller side, so nodes should use another
+	err        error // the message for operators, which names those registrars
+	isMinority bool  // this registrar is on the smaller side, so nodes should use another
 }
 
 // splitAfter is how long a link may be missing before that counts as a partition. Links take a second to come up,
@@ -55,6 +56,7 @@ func (m *mesh) detectPartition(now time.Time, s discovery.Status) {
 	unlinkedSince := make(map[string]time.Time)
 	var found partition
 	var namesThere []string
+	split := finding.Finding{Code: finding.Split}
 	// "Here" is the side of this registrar, including itself, and "there" are the members cut off from it.
 	sizeHere := 1
 	lowestHere := s.ID.String()
@@ -77,6 +79,7 @@ func (m *mesh) detectPartition(now time.Time, s discovery.Status) {
 		// A gossiped route is an address, a space and a server ID.
 		addr, _, _ := strings.Cut(member.Route, " ")
 		namesThere = append(namesThere, fmt.Sprintf("%s at %s", member.Name, withMemberHost(member.Addr, addr)))
+		split.Registrars = append(split.Registrars, member.Name)
 		if lowestThere == "" || id < lowestThere {
 			lowestThere = id
 		}
@@ -94,19 +97,20 @@ func (m *mesh) detectPartition(now time.Time, s discovery.Status) {
 		return
 	}
 	slices.Sort(namesThere)
-	found.text = "split: its NATS server is not linked to that of registrar " + strings.Join(namesThere, ", ") +
-		", so nodes that use the one do not reach those that use the other; open that port between the registrars"
+	slices.Sort(split.Registrars)
+	found.err = split.Errorf("split: its NATS server is not linked to that of registrar %s, "+
+		"so nodes that use the one do not reach those that use the other; open that port between the registrars", strings.Join(namesThere, ", "))
 	m.split.Store(&found)
-	if before == nil || before.text != found.text {
+	if before == nil || before.err.Error() != found.err.Error() {
 		// Log: Nodes of one registrar do not reach those of another. Open the port in `reason`, usually 6222.
-		m.log.Error("the cluster is split", slog.String("reason", found.text))
+		m.log.Error("the cluster is split", slog.String("reason", found.err.Error()))
 	}
 }
 
 // splitReason returns why the cluster is split, or "".
 func (m *mesh) splitReason() string {
 	if s := m.split.Load(); s != nil {
-		return s.text
+		return s.err.Error()
 	}
 	return ""
 }

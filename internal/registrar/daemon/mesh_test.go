@@ -13,6 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -123,9 +125,10 @@ func TestMesh_saysThatTheClusterIsSplit(t *testing.T) {
 			t.Errorf("too early: %s", why)
 		}
 		m.detectPartition(now.Add(splitAfter), s)
-		if got := m.split.Load(); got == nil || !strings.Contains(got.text, test.want) || got.isMinority != test.isMinority {
+		if got := m.split.Load(); got == nil || !strings.Contains(got.err.Error(), test.want) || got.isMinority != test.isMinority {
 			t.Errorf("split: %+v, want %+v", got, test)
 		}
+		findingtest.Check(t, m.split.Load().err, finding.Split)
 		b.linked = map[string]bool{"H": true, "L": true}
 		m.detectPartition(now.Add(splitAfter), s)
 		if why := m.splitReason(); why != "" {

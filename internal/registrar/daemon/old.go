@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
@@ -91,12 +92,12 @@ func withoutOld(s discovery.Status) discovery.Status {
 	return s
 }
 
-// oldRegistrars returns a sentence for each live registrar whose release is too old to work with this one. It skips a
+// oldRegistrars returns a finding for each live registrar whose release is too old to work with this one. It skips a
 // dead member that gossip still lists although a successor has its address.
-func oldRegistrars(s discovery.Status) (refusals []string) {
+func oldRegistrars(s discovery.Status) (refusals []finding.Finding) {
 	for _, m := range s.Members {
 		if isOld(m) && !isReplaced(s, m) {
-			refusals = append(refusals, refusalOf(m).Error())
+			refusals = append(refusals, finding.In(refusalOf(m)))
 		}
 	}
 	return refusals
@@ -114,13 +115,18 @@ func versionsOf(s discovery.Status) map[string]string {
 	return versions
 }
 
+// refusals returns a finding for each of our own processes that is too old.
+func (r *registrar) refusals(s discovery.Status) []finding.Finding {
+	return append(oldRegistrars(s), r.oldNodes.refusals()...)
+}
+
 // refuseOldProcesses logs the registrars and nodes whose release is too old to work with this one, and drains those
 // nodes, until ctx is done. Each is logged only once while it stays.
 func (r *registrar) refuseOldProcesses(ctx context.Context) {
 	var logged []string
 	for sleep.For(ctx, oldEvery) == nil {
 		r.refuseOldNodes(ctx)
-		refusals := append(oldRegistrars(r.discovery.Status()), r.oldNodes.refusals()...)
+		refusals := finding.Texts(r.refusals(r.discovery.Status()))
 		for _, text := range refusals {
 			if !slices.Contains(logged, text) {
 				// Log: Stop the registrar or node that `reason` names, and [upgrade](upgrades.md) it.

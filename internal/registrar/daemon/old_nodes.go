@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -48,7 +49,7 @@ func (r *registrar) refuseOldNodes(ctx context.Context) {
 		r.oldNodes.record(node, r.kindOf(ctx, node.UUID, r.oldNodes.versionOf(node)))
 	})
 	forEachNode(ctx, r.oldNodes.toDrain(), func(ctx context.Context, node identity.NodeID) {
-		_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node), Grace: new(oldGrace)})
+		_, err := r.drainer()(ctx, node, drain.Request{By: "registrar " + r.cfg.Name, Reason: refusalOfNode(node).Text, Grace: new(oldGrace)})
 		// A node recorded as refusedNode is not asked to drain again. ErrNotFound means that the node's release cannot
 		// drain, so asking again is pointless.
 		if err == nil || errors.Is(err, cluster.ErrNotFound) {
@@ -102,7 +103,10 @@ func (r *registrar) kindByWork(ctx context.Context, node identity.UUID) nodeKind
 	return userProgram
 }
 
-func refusalOfNode(node identity.NodeID) string { return release.TooOld("node " + node.Name).Error() }
+func refusalOfNode(node identity.NodeID) finding.Finding {
+	subject := "node " + node.Name
+	return finding.Finding{Code: finding.OldNode, Subject: subject, Text: release.TooOld(subject).Error()}
+}
 
 // A nodeKind is what a process of an old release has last turned out to be.
 type nodeKind int
@@ -221,16 +225,16 @@ func (o *oldNodes) toDrain() (nodes []identity.NodeID) {
 	return nodes
 }
 
-// refusals returns sorted messages for operators about Tandem's own nodes that are too old. Programs of users may be of
+// refusals returns sorted findings about Tandem's own nodes that are too old. Programs of users may be of
 // any release, and are left out. A restarted node has several ids but one name, so duplicates are removed.
-func (o *oldNodes) refusals() (texts []string) {
+func (o *oldNodes) refusals() (all []finding.Finding) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for id, n := range o.byID {
 		if n.isOurs() {
-			texts = append(texts, refusalOfNode(id))
+			all = append(all, refusalOfNode(id))
 		}
 	}
-	slices.Sort(texts)
-	return slices.Compact(texts)
+	slices.SortFunc(all, byText)
+	return slices.CompactFunc(all, func(a, b finding.Finding) bool { return a.Subject == b.Subject })
 }

@@ -106,7 +106,7 @@ func TestOldNodes_leavesOtherProcessesAlone(t *testing.T) {
 		}
 	}
 	if want := []int64{0, 1, 2, 4, 8, 16}; !slices.Equal(asked, want) || o.toDrain() != nil || o.refusals() != nil {
-		t.Errorf("asks in the seconds %v, want %v; drains %v, names %q", asked, want, o.toDrain(), o.refusals())
+		t.Errorf("asks in the seconds %v, want %v; drains %v, names %v", asked, want, o.toDrain(), o.refusals())
 	}
 }
 
@@ -132,12 +132,12 @@ func TestOldNodes_namesANodeUntilItIsUpgradedOrLongGone(t *testing.T) {
 		o.record(node, ownNode)
 	}
 	o.update(now.Add(time.Second), []discovery.NodeRecord{heardNode("a", release.Version)})
-	if got := o.refusals(); len(got) != 1 || !strings.HasPrefix(got[0], "node b ") {
-		t.Errorf("got %q, want node b", got)
+	if got := o.refusals(); len(got) != 1 || !strings.HasPrefix(got[0].Text, "node b ") {
+		t.Errorf("got %v, want node b", got)
 	}
 	o.update(now.Add(namedFor), nil)
 	if got := o.refusals(); got != nil {
-		t.Errorf("got %q, want none", got)
+		t.Errorf("got %v, want none", got)
 	}
 }
 
@@ -195,7 +195,7 @@ func TestRegistrar_drainsAnOldNodeButNoProgram(t *testing.T) {
 	pool := journal.Pool{Actor: identity.ActorID{Name: "p", UUID: identity.New(), Node: n.ID().Node}}
 	defer n.Journal().AddPool(pool.Actor.UUID, func() journal.Pool { return pool })()
 	testkit.Eventually(t, "the drain", func() bool { begun, _ := node.State(); return begun })
-	if _, got := node.State(); got.Reason != refusalOfNode(n.ID().Node) || got.Grace == nil || *got.Grace < 24*time.Hour {
+	if _, got := node.State(); got.Reason != refusalOfNode(n.ID().Node).Text || got.Grace == nil || *got.Grace < 24*time.Hour {
 		t.Errorf("got %v with the grace %v, want the refusal, and time for long work", got, got.Grace)
 	}
 	if err := stop(); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 )
 
@@ -78,22 +79,22 @@ type findings struct {
 	sync.WaitGroup
 
 	mu  sync.Mutex // guards all
-	all []string
+	all []finding.Finding
 }
 
-func (f *findings) addf(format string, args ...any) {
+func (f *findings) add(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.all = append(f.all, fmt.Sprintf(format, args...))
+	f.all = append(f.all, finding.In(err))
 }
 
 // probe checks the network to other registrars and to nodes that are no longer heard over NATS, and returns the
-// problems as sentences for operators. It also names processes that are too old. Each registrar is asked for its ports
+// problems, sorted by their texts. It also names processes that are too old. Each registrar is asked for its ports
 // over NATS. If that fails, it is reported as down if gossip misses it too, and otherwise its NATS route is the
 // suspect.
-func (r *registrar) probe(ctx context.Context) []string {
+func (r *registrar) probe(ctx context.Context) []finding.Finding {
 	s := r.discovery.Status()
-	f := findings{all: append(oldRegistrars(s), r.oldNodes.refusals()...)}
+	f := findings{all: r.refusals(s)}
 	for _, m := range slices.Concat(s.Members, s.Missing) {
 		if m.ID == s.ID {
 			continue
@@ -105,7 +106,7 @@ func (r *registrar) probe(ctx context.Context) []string {
 			case err == nil:
 				r.probePorts(ctx, &f, m, p)
 			case slices.Contains(s.Missing, m):
-				f.addf("registrar %s at %s answers neither by gossip nor by NATS: start it, or check its network", m.Name, m.Addr)
+				f.add(registrarDown(m))
 			case r.broker != nil && (errors.Is(err, context.DeadlineExceeded) || !r.broker.IsLinked(server)):
 				// With embedded NATS (r.broker), the request would have used this route, so probe it. Other errors than
 				// a timeout do not point to the route, unless the two NATS servers are not linked.
@@ -117,8 +118,17 @@ func (r *registrar) probe(ctx context.Context) []string {
 		r.probeNodes(ctx, &f)
 	}
 	f.Wait()
-	slices.Sort(f.all)
+	slices.SortFunc(f.all, byText)
 	return f.all
+}
+
+func byText(a, b finding.Finding) int { return strings.Compare(a.Text, b.Text) }
+
+func registrarDown(m discovery.Member) error {
+	f := finding.About(finding.Down, m.Name)
+	f.Subject += " at " + m.Addr
+	f.Host, _, _ = net.SplitHostPort(m.Addr) // It is an IP address and a port.
+	return f.Errorf("%s answers neither by gossip nor by NATS: start it, or check its network", f.Subject)
 }
 
 // probePorts tries the gossip address of the registrar m and its ports p, and adds a finding for each that does not
@@ -143,15 +153,16 @@ func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Mem
 		}
 	}
 	for _, port := range []struct {
+		code       finding.Code
 		addr, what string
 		answers    func(addr string) bool
 	}{
-		{p.NATS, "TCP, NATS for nodes", connects},
-		{p.Route, "TCP, links between NATS servers", connects},
-		{m.Addr, "TCP, gossip", connects},
-		{m.Addr, "UDP, gossip", pings(r.discovery.PingAt, m.ID)},
-		{p.Ring, "TCP, membership", connects},
-		{p.Ring, "UDP, membership", pings(r.ring.PingAt, p.RingID)},
+		{finding.OtherPort, p.NATS, "TCP, NATS for nodes", connects},
+		{finding.RoutePort, p.Route, "TCP, links between NATS servers", connects},
+		{finding.GossipPort, m.Addr, "TCP, gossip", connects},
+		{finding.GossipPort, m.Addr, "UDP, gossip", pings(r.discovery.PingAt, m.ID)},
+		{finding.OtherPort, p.Ring, "TCP, membership", connects},
+		{finding.OtherPort, p.Ring, "UDP, membership", pings(r.ring.PingAt, p.RingID)},
 	} {
 		if port.addr == "" || address.IsLoopback(port.addr) && !address.IsLoopback(m.Addr) {
 			continue // It is not meant for other machines.
@@ -159,7 +170,8 @@ func (r *registrar) probePorts(ctx context.Context, f *findings, m discovery.Mem
 		f.Go(func() {
 			// A wildcard host such as 0.0.0.0 is replaced by the host of m.
 			if addr := withMemberHost(m.Addr, port.addr); !port.answers(addr) {
-				f.addf("registrar %s does not answer at %s (%s): open that port on both machines", m.Name, addr, port.what)
+				closed := finding.Finding{Code: port.code, Subject: fmt.Sprintf("%s (%s)", addr, port.what), Registrars: []string{m.Name}}
+				f.add(closed.Errorf("registrar %s does not answer at %s: open that port on both machines", m.Name, closed.Subject))
 			}
 		})
 	}
@@ -186,7 +198,8 @@ func (r *registrar) probeNodes(ctx context.Context, f *findings) {
 			listens, known := r.data.Holds(ctx, namespace.Of(r.cfg.Realm)+"n."+m.ID.String()+".ctl.*")
 			if known && !listens && r.ring.PingAt(m.ID, m.Addr) {
 				host, _, _ := net.SplitHostPort(m.Addr) // It is an IP address and a port.
-				f.addf("node %s on %s runs, but does not reach NATS: open that port (usually 4222), or see the node's log", m.Name, host)
+				deaf := finding.Finding{Code: finding.NoNATS, Subject: "node " + m.Name + " on " + host}
+				f.add(deaf.Errorf("%s runs, but does not reach NATS: open that port (usually 4222), or see the node's log", deaf.Subject))
 			}
 		})
 	}

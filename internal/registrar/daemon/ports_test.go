@@ -2,11 +2,13 @@ package daemon
 
 import (
 	"context"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
@@ -33,6 +35,9 @@ func TestReach_namesANodeWithoutNATS(t *testing.T) {
 	defer c.Close()
 	testkit.Eventually(t, "the node is named", func() bool {
 		r, _ := c.Reach(t.Context())
+		if want := finding.OfEarlier(r.Problems...); !reflect.DeepEqual(r.Findings, want) {
+			t.Errorf("the findings are %+v, want %+v", r.Findings, want)
+		}
 		return len(r.Problems) == 1 && strings.HasPrefix(r.Problems[0], "node deaf on 127.0.0.1 runs, but does not reach NATS")
 	})
 	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: ready[1].NATSURL})

@@ -207,7 +207,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, DeclareDead: r.history.DeclareDead, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(), DrainNode: r.drainer(), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.apiTokens(), Sessions: r.keys.dashboardSessions(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificates, Version: r.cfg.Version, Logger: r.cfg.Logger,
-		Links: links, Trouble: r.cfg.Fitness.Trouble,
+		Links: links, Trouble: r.cfg.Fitness.Trouble, RegistryTroubles: r.registryTroubles,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.cfg.Beside,
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
@@ -419,7 +419,7 @@ func (r *registrar) isReady() error {
 		return err
 	}
 	if split := r.mesh.split.Load(); split != nil && split.isMinority {
-		return errors.New(split.text)
+		return split.err
 	}
 	s := r.discovery.Status()
 	if time.Since(r.started) >= joinTimeout {

@@ -1,12 +1,11 @@
 package history
 
 import (
-	"errors"
-
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 )
 
-var errNoDatabase = errors.New("it cannot use the database")
+var errNoDatabase = finding.WithoutDatabase.Errorf("it cannot use the database")
 
 // Usable returns why this registrar cannot use the store, or nil. The error is for clients. It never waits for the store.
 func (h *History) Usable() error {

@@ -2,17 +2,20 @@ package httpapi
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -82,6 +85,8 @@ type Status struct {
 	Clock   ClockStatus   `json:"clock,omitzero" doc:"Absent until the registrar has read the clock of another. Those of earlier releases do not take part."`
 
 	Warnings []string `json:"warnings,omitempty" doc:"The texts of voters_error, history.error and clock.error that are only advice or past losses. They fail no check."`
+
+	Findings []finding.Finding `json:"findings,omitempty" doc:"The faults and then the warnings in this status, for programs. Absent at registrars of 0.6.0."`
 
 	OwnersNote string `json:"owners_note,omitempty" doc:"What to do if joined machines may work for all logins, and no admin has asked for that."`
 }
@@ -303,22 +308,35 @@ func (s *Server) getStatus(context.Context, *struct{}) (*headed[Status], error) 
 func (s *Server) status(v view) Status {
 	status := Status{
 		API: apiVersion, Index: v.index.String(), Status: v.Status,
-		Watchers: len(s.streamSlots), Waiters: len(s.waitSlots), Ready: true,
+		Watchers: len(s.streamSlots), Waiters: len(s.waitSlots),
 	}
-	if err := s.notReady(); err != nil {
-		status.Ready, status.NotReady = false, err.Error()
+	degraded, unsaved := errorOf(v.Degraded), errorOf(v.StateError)
+	if s.cfg.RegistryTroubles != nil {
+		degraded, unsaved = s.cfg.RegistryTroubles()
 	}
-	if err := s.cfg.Tokens.Err(); err != nil {
-		status.TokensError = err.Error()
-	}
-	var err error
-	if status.CertificateExpires, err = s.certificate(); err != nil {
-		status.CertificateError = err.Error()
-	}
+	// They may have changed since v, and the texts must agree with the findings.
+	status.Degraded, status.StateError = textOf(degraded), textOf(unsaved)
+	notReady, tokensErr := s.notReady(), s.cfg.Tokens.Err()
+	status.Ready, status.NotReady = notReady == nil, textOf(notReady)
+	status.TokensError = textOf(tokensErr)
+	expires, certificateErr := s.certificate()
+	status.CertificateExpires, status.CertificateError = expires, textOf(certificateErr)
 	if s.cfg.Server != nil {
 		status.OwnersNote = s.cfg.Server.State.NoteOnOwners()
 	}
 	// The checks also fill in the fields for the history, the voters and the clocks.
-	status.Warnings = warningsOf(s.gradedChecks(&status))
+	graded := s.gradedChecks(&status)
+	status.Warnings = warningsOf(graded)
+	faults, warnings := findingsOf(graded)
+	state := cmp.Or(degraded, notReady, errorOf(status.BusError), status.CheckMembers())
+	status.Findings = slices.Concat(finding.Of(state, unsaved), faults, finding.Of(tokensErr, certificateErr), warnings)
 	return status
+}
+
+// CheckMembers returns an error if the registrar sees fewer registrars than there should be.
+func (s Status) CheckMembers() error {
+	if alive := max(len(s.Members), 1); alive < s.Known {
+		return finding.FewRegistrars.Errorf("it sees only %d of %d registrars", alive, s.Known)
+	}
+	return nil
 }

@@ -144,7 +144,7 @@ func (s *Server) sendBackup(ctx context.Context, w http.ResponseWriter, incomple
 
 // Backup returns a backup of the history. The caller must verify that the backup is intact, and close it. The transfer
 // fails if the registrar sends nothing for timeout. A registrar that may lack records refuses, unless o.Stale is
-// set. One of release 0.5 refuses o.WithKeys.
+// set.
 func (c *Client) Backup(ctx context.Context, o BackupOptions, timeout time.Duration) (io.ReadCloser, error) {
 	r := request{method: http.MethodGet, path: "v1/backup", accept: backupType, timeout: timeout}
 	r.query = values("allow_stale", strconv.FormatBool(o.Stale))

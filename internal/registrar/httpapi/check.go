@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -20,6 +21,8 @@ const maxProbes = 16
 type Reach struct {
 	API      string   `json:"api" enum:"v1"`
 	Problems []string `json:"problems" doc:"Closed ports of other registrars, dead registrars, and nodes that run without NATS."`
+
+	Findings []finding.Finding `json:"findings,omitempty" doc:"The same problems, for programs. Absent at registrars of 0.6.0."`
 }
 
 // getReach probes the ports of the other registrars, and returns the problems found. A probe can take seconds, so at
@@ -31,8 +34,9 @@ func (s *Server) getReach(ctx context.Context, _ *struct{}) (*answer[Reach], err
 	default:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "busy", "%d checks are running already", maxProbes).WithRetry(4)
 	}
+	found := s.cfg.Probe(ctx)
 	// The append makes an empty list encode as [], not as null.
-	return &answer[Reach]{Reach{apiVersion, append([]string{}, s.cfg.Probe(ctx)...)}}, nil
+	return &answer[Reach]{Reach{apiVersion, append([]string{}, finding.Texts(found)...), found}}, nil
 }
 
 // IsDue reports whether it is time to renew cert. A short-lived certificate is always within ExpiryNotice, so it is due

@@ -2,15 +2,20 @@ package httpapi
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -112,5 +117,22 @@ func TestServer_passesOnTheCheckupsOfOthers(t *testing.T) {
 		if got.Code != want.status || !strings.Contains(got.Body.String(), want.text) {
 			t.Errorf("got %d, %s; want %+v", got.Code, got.Body, want)
 		}
+	}
+}
+
+func TestStatus_hasAFindingForEachText(t *testing.T) {
+	t.Parallel()
+	s, _ := newFake(t)
+	var history store.Status
+	history.AddFault(finding.NoMajority.Errorf("the history has no majority"))
+	history.AddWarning(errors.New("x"))
+	s.cfg.History = troubled{status: history}
+	s.cfg.Clocks = func() clocks.Report { return clocks.Report{Problem: "the clock of registrar b is wrong", Odd: "b"} }
+	s.cfg.RegistryTroubles = func() (degraded, unsaved error) { return nil, fmt.Errorf("save: %w", syscall.EIO) }
+	s.cfg.Certificate = func() (*x509.Certificate, error) { return nil, errors.New("y") }
+	got := s.status(view{Status: discovery.Status{Known: 3}})
+	faults := finding.OfEarlier("it sees only 1 of 3 registrars", got.StateError, got.History.Error, got.CertificateError)
+	if want := append(faults, finding.AsWarnings(finding.OfEarlier(got.Warnings...))...); len(want) != 6 || !reflect.DeepEqual(got.Findings, want) {
+		t.Errorf("got  %+v\nwant %+v", got.Findings, want)
 	}
 }

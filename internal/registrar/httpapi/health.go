@@ -9,6 +9,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -85,14 +86,13 @@ func (s *Server) gradedChecks(status *Status) (checks []check) {
 	}
 	if s.cfg.Voter != nil {
 		err := s.cfg.Voter.Check()
-		if err != nil {
-			status.VotersError = err.Error()
-		}
+		status.VotersError = textOf(err)
 		checks = append(checks, check{name: "voters", err: err, isWarning: !s.cfg.Voter.LacksMajority()})
 	}
 	if s.cfg.Clocks != nil {
-		status.Clock = ClockStatus(s.cfg.Clocks())
-		checks = append(checks, check{name: "clocks", err: errorOf(status.Clock.Problem), isWarning: true})
+		report := s.cfg.Clocks()
+		status.Clock = ClockStatus{Compared: report.Compared, Offset: report.Offset, Problem: report.Problem}
+		checks = append(checks, check{name: "clocks", err: report.Err(), isWarning: true})
 	}
 	return checks
 }
@@ -105,6 +105,26 @@ func warningsOf(checks []check) (texts []string) {
 		}
 	}
 	return texts
+}
+
+// findingsOf returns the findings of the faults among checks, and those of the warnings.
+func findingsOf(checks []check) (faults, warnings []finding.Finding) {
+	for _, c := range checks {
+		if c.isWarning {
+			warnings = append(warnings, finding.Of(c.err)...)
+		} else {
+			faults = append(faults, finding.Of(c.err)...)
+		}
+	}
+	return faults, finding.AsWarnings(warnings)
+}
+
+// textOf returns the text of err, or "" if it is nil.
+func textOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }
 
 // errorOf returns reason as an error, or nil if it is empty.

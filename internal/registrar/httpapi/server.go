@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/lookup"
@@ -83,7 +84,10 @@ type Config struct {
 	// Trouble is that of [web.Guard].
 	Trouble func() error
 	// Probe returns what the registrar cannot reach, within seconds. If nil, it reaches everything.
-	Probe func(ctx context.Context) []string
+	Probe func(ctx context.Context) []finding.Finding
+	// RegistryTroubles returns Degraded and StateError of Registrar's status as errors that carry their findings. If nil,
+	// those findings have only texts.
+	RegistryTroubles func() (degraded, unsaved error)
 	// AskCheckup returns what [Server.Checkup] returns at another registrar, within seconds. The error is
 	// fault.ErrUnreachable if that one does not offer it. If nil, no other is asked.
 	AskCheckup func(ctx context.Context, registrar identity.UUID) (Checkup, error)
@@ -149,7 +153,7 @@ func (c Config) withDefaults() Config {
 		c.Ready = func() error { return nil }
 	}
 	if c.Probe == nil {
-		c.Probe = func(context.Context) []string { return nil }
+		c.Probe = func(context.Context) []finding.Finding { return nil }
 	}
 	if c.Certificate == nil {
 		c.Certificate = func() (*x509.Certificate, error) { return nil, nil }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 )
 
 // NoKeys is the fingerprint of every cluster without keys.
@@ -33,7 +34,8 @@ func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) 
 	// holder is the latest leader, and isHeld says that it still leads.
 	isKnown := slices.Contains(registrars, sum.holder)
 	hasUnknownLeader := sum.isHeld && !isKnown
-	stranger := fmt.Errorf("registrar %s dispatches its queue, and this registrar does not know it; if it is of another cluster, %s", sum.name, ownDatabase)
+	stranger := finding.About(finding.UnknownLeader, sum.name).Errorf(
+		"registrar %s dispatches its queue, and this registrar does not know it; if it is of another cluster, %s", sum.name, ownDatabase)
 	switch {
 	case !hasUnknownLeader:
 		m.strangeSince = time.Time{}

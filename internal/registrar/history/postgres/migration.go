@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -26,7 +27,7 @@ const (
 const updateOfTables = "the update of its tables"
 
 // errOutdated is for /readyz, which needs no token, and so names neither the database nor its sessions.
-var errOutdated = errors.New("the registrar has not yet updated the tables of its database; tandem check says why")
+var errOutdated = finding.OldTables.Errorf("the registrar has not yet updated the tables of its database; tandem check says why")
 
 // migrate applies the missing migrations in one transaction. timeout limits only the first check, which usually finds
 // nothing to do.
@@ -193,6 +194,6 @@ func (s *Store) Ready() error {
 	case <-h.firstCheckDone:
 		return nil
 	default:
-		return errors.New("the registrar has not yet checked the tables of its database")
+		return finding.OldTables.Errorf("the registrar has not yet checked the tables of its database")
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
@@ -47,6 +49,8 @@ func wantBlocked(t *testing.T, url, direct string, texts ...string) (wantDone fu
 		}
 	}
 	status := s.Status()
+	findingtest.Check(t, status.Problem, finding.Database)
+	findingtest.Check(t, s.Ready(), finding.OldTables)
 	for _, text := range texts {
 		if !strings.Contains(fmt.Sprint(status.Problem), text) || status.IsWarning {
 			t.Errorf("the problem is %q, want a fault with %q", status.Problem, text)

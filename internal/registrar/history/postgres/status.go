@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
@@ -293,9 +294,9 @@ func (s *Store) Status() store.Status {
 	}
 	switch {
 	case h.blocked != nil:
-		status.Problem = fmt.Errorf("%w; until then, this registrar is not ready", s.cfg.Address.wrapError(h.blocked))
+		status.Problem = unusable(s.cfg.Address.wrapError(h.blocked), "until then, this registrar is not ready")
 	case status.Failure != nil:
-		status.Problem = fmt.Errorf("%w; the history, keys and the queue wait for it", status.Failure)
+		status.Problem = unusable(status.Failure, "the history, keys and the queue wait for it")
 	case h.isOutdated:
 		status.Problem = fmt.Errorf("database %v: its tables are being updated", s.cfg.Address)
 	// origin identifies the database, and is empty until a check succeeds.
@@ -327,4 +328,9 @@ func (s *Store) Status() store.Status {
 	}
 	status.IsFailing = status.Failure != nil
 	return status
+}
+
+// unusable returns the problem of a database that cannot be used.
+func unusable(cause error, effect string) error {
+	return finding.Finding{Code: finding.Database, Cause: cause.Error()}.Errorf("%w; %s", cause, effect)
 }

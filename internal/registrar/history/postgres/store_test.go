@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -77,7 +78,9 @@ func read(t *testing.T, s *Store, e *store.Entry) *store.Entry {
 func awaitProblem(t *testing.T, s *Store, text string) {
 	t.Helper()
 	testkit.Retry(t, func() error {
-		if problem := fmt.Sprint(s.Status().Problem); !strings.Contains(problem, text) {
+		err := s.Status().Problem
+		findingtest.Check(t, err)
+		if problem := fmt.Sprint(err); !strings.Contains(problem, text) {
 			return fmt.Errorf("the problem is %q, want %q", problem, text)
 		}
 		return nil

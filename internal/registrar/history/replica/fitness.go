@@ -1,10 +1,12 @@
 package replica
 
-import "errors"
+import (
+	"github.com/tandem-actors/tandem/internal/base/finding"
+)
 
 var (
-	errCannotWrite = errors.New("it cannot write its history")
-	errNoCommit    = errors.New("it shares its history with no majority of the registrars")
+	errCannotWrite = finding.CannotWrite.Errorf("it cannot write its history")
+	errNoCommit    = finding.CannotServe.Errorf("it shares its history with no majority of the registrars")
 )
 
 // Usable returns why this registrar has not been able to commit for longer than an election takes, or nil. Unlike

@@ -2,9 +2,9 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -21,24 +21,24 @@ func (s *Store) unavailable() error {
 	case v.self.ID == identity.UUID{}:
 		return errCatchingUp
 	case !v.self.IsAble:
-		return errors.New("it cannot write its history, or is still reading a damaged one")
+		return finding.CannotWrite.Errorf("it cannot write its history, or is still reading a damaged one")
 	// Too few registrars answer for a leader to serve, or to replace a group that cannot elect one.
 	case answering < v.votersNeeded() || !v.canHaveLeader(best.Log.Roster) && answering < majority(v.size()):
 		var up []string
 		for _, h := range v.all() {
 			up = append(up, h.Name)
 		}
-		return fmt.Errorf("the history has no majority: only %d of %d registrars answer; start the others, "+
-			"or if they are gone for good, %s", answering, v.size(), v.List.Advice(up))
+		f := finding.Finding{Code: finding.NoMajority, Missing: max(1, v.size()-answering), IfGone: "if they are gone for good, " + v.List.Advice(up)}
+		return f.Errorf("the history has no majority: only %d of %d registrars answer; start the others, or %s", answering, v.size(), f.IfGone)
 	// No group can elect a leader, but enough registrars have usable files to start a new group.
 	case isFounding:
-		return errors.New("the history has no majority yet: the registrars are about to go on with the files that they have")
+		return finding.NoMajority.Errorf("the history has no majority yet: the registrars are about to go on with the files that they have")
 	// This registrar has no vote in the group yet, or is still copying the leader's file.
 	case !v.self.Log.IsVoter() || v.self.IsCopying:
 		return errCatchingUp
 	}
 	// Enough registrars answer, and this one is ready. The cause is unknown, so the error lists the possible ones.
-	return errors.New("the history has no majority: too few registrars have caught up, can write, and reach each other")
+	return finding.NoMajority.Errorf("the history has no majority: too few registrars have caught up, can write, and reach each other")
 }
 
 // Status returns the status of the file, with a fault if the Raft group is down. While the group works, it warns of
@@ -58,12 +58,14 @@ func (s *Store) Status() store.Status {
 	}
 	v := s.view.Load()
 	for _, m := range v.silentVoters(v.self.Log.Roster) {
-		status.AddWarning(fmt.Errorf("registrar %s has a copy of the history, and does not answer; start it, or another in its place", m.Name))
+		status.AddWarning(finding.About(finding.SilentCopy, m.Name).Errorf(
+			"registrar %s has a copy of the history, and does not answer; start it, or another in its place", m.Name))
 	}
 	for _, other := range v.others {
 		// The other registrar is copying the leader's file, cannot use its own, or lags in the log.
 		if other.IsCopying || !other.IsAble || other.Log.Applied+maxLag < v.self.Log.Applied {
-			status.AddWarning(fmt.Errorf("the history of registrar %s is behind; stop no other registrar until it has caught up", other.Name))
+			status.AddWarning(finding.About(finding.Behind, other.Name).Errorf(
+				"the history of registrar %s is behind; stop no other registrar until it has caught up", other.Name))
 		}
 	}
 	return status

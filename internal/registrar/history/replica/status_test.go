@@ -1,9 +1,15 @@
 package replica
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
 	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 )
 
 // That warning is for a group that works. Beside the fault, it would be a second and different advice.
@@ -20,4 +26,17 @@ func TestStatus_suggestsNoReplacementWithoutAMajority(t *testing.T) {
 		}
 		w.wantProblem(lone, "only 1 of 3 registrars answer", false)
 	})
+}
+
+func TestUsable_hasTheFindingsOfItsTexts(t *testing.T) {
+	t.Parallel()
+	findingtest.Check(t, fmt.Errorf("registrar a cannot serve: %w", errCannotWrite), finding.CannotWrite)
+	findingtest.Check(t, fmt.Errorf("registrar a cannot serve: %w", errNoCommit), finding.CannotServe)
+}
+
+func TestUnavailable_hasTheFindingsOfItsTexts(t *testing.T) {
+	t.Parallel()
+	var s Store
+	s.view.Store(&view{self: hello{Registrar: Registrar{ID: identity.New()}}})
+	findingtest.Check(t, s.unavailable(), finding.CannotWrite)
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -293,6 +294,7 @@ func (w *world) wantProblem(r *registrar, text string, isWarning bool) {
 	w.Helper()
 	w.await("the problem: "+text, func() bool {
 		status := r.Status()
+		findingtest.Check(w, status.Problem)
 		return strings.Contains(fmt.Sprint(status.Problem), text) && status.IsWarning == isWarning
 	})
 }

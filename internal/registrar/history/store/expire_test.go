@@ -3,12 +3,15 @@ package store
 import (
 	"bytes"
 	"errors"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -75,6 +78,14 @@ func countKept(s *Store, entries []*Entry) (n int) {
 func inBubble(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
 	synctest.Test(t, test)
+}
+
+func TestNotSaved_hasTheFindingsOfItsText(t *testing.T) {
+	t.Parallel()
+	var s Status
+	s.AddFault(notSaved(&os.PathError{Op: "write", Path: "a", Err: os.ErrPermission}))
+	s.AddFault(notSaved(errors.New("file resize error: no space left on device")))
+	findingtest.Check(t, s.Problem, finding.Unwritten, finding.File)
 }
 
 func wantProblem(t *testing.T, s *Store, text string) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -57,7 +58,7 @@ func (s *Status) AddWarning(err error) {
 		s.IsWarning = true
 		return
 	}
-	s.Problem = fmt.Errorf("%w; also, %w", s.Problem, err)
+	s.Problem = finding.Join("; also, ", s.Problem, err)
 }
 
 // Status returns the size of the history, how far back it is complete, and the problems that an operator should know

@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"syscall"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -340,11 +340,20 @@ func (e *Entry) supersedes(earlier *Entry) bool {
 	return e.Source == FromReport && r.State != journal.RunLost && r.Moves > earlier.Record.Run.Moves
 }
 
+// notSaved returns ErrNotSaved for a write that has failed with err.
+func notSaved(err error) error {
+	cause := err
+	for errors.Unwrap(cause) != nil { // The outer errors name paths, which differ between registrars.
+		cause = errors.Unwrap(cause)
+	}
+	return finding.Finding{Code: finding.Unwritten, Cause: cause.Error()}.Errorf("%w: %w", ErrNotSaved, err)
+}
+
 // recordWriteResult records the result of the last write, and logs when writing starts to fail or recovers.
 func (s *Store) recordWriteResult(err error) {
 	s.mu.Lock()
 	if err != nil {
-		err = fmt.Errorf("%w: %w", ErrNotSaved, err)
+		err = notSaved(err)
 		s.queue = slices.DeleteFunc(s.queue, func(w write) bool {
 			// A write without an entry runs a function in the transaction, or waits for earlier writes. It leaves the
 			// queue, so that its caller gets the error. Entries stay for a retry, but the oldest are dropped until the
