@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
 // A core is the state machine of a registrar, and makes all of its decisions. [core.Step] takes an input and

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
 // Timeouts and limits of rules 6, 7 and 11 (see doc.go). A registrar usually learns of a dead

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/finding"
-	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
+	"github.com/tandem-actors/tandem/internal/link/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding/findingtest"
 )
 
 func TestCore_massFailureSuspendsAllEvictions_I12(t *testing.T) {

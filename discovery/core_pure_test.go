@@ -18,7 +18,7 @@ func TestCore_isPure(t *testing.T) {
 	const module = "github.com/tandem-actors/tandem/"
 	imports := []string{
 		"cmp", "errors", "fmt", "maps", "slices", "strings", "time",
-		module + "fault", module + "identity", module + "internal/base/actorname", module + "internal/base/finding",
+		module + "fault", module + "identity", module + "internal/base/actorname", module + "internal/link/finding",
 	}
 	wireImports := slices.Concat(imports, []string{
 		"bytes", "encoding/binary", "hash/fnv", "math", "strconv", "unicode/utf8",

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
+	"github.com/tandem-actors/tandem/internal/link/finding/findingtest"
 )
 
 // A bench steps one core by hand.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/finding"
-	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
+	"github.com/tandem-actors/tandem/internal/link/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding/findingtest"
 	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 

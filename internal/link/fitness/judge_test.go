@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/finding"
-	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
+	"github.com/tandem-actors/tandem/internal/link/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding/findingtest"
 )
 
 var errFault = errors.New("a fault")

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
 // A Report says how the clocks of the registrars compare. The zero value is that of a registrar that is alone.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
-	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
 // meshEvery is how often a registrar checks for new NATS servers to link to.

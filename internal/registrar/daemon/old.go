@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
-	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
 // This file refuses registrars of a release before release.Previous. A registrar that finds only such ones does not

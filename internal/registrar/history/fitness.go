@@ -1,7 +1,7 @@
 package history
 
 import (
-	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/finding"
-	"github.com/tandem-actors/tandem/internal/base/finding/findingtest"
+	"github.com/tandem-actors/tandem/internal/link/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding/findingtest"
 )
 
 func TestUsable_hasTheFindingOfItsText(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/base/finding"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
 const (

@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
 var (

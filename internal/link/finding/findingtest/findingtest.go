@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/base/finding"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
 // Check fails the test unless err, which may be nil, carries the findings that its text alone gives. These must include
