@@ -74,9 +74,6 @@ func (s *queueState) undoBegin(e *store.Entry, r queue.Return) *store.Entry {
 	if !isReported || a == nil || w == nil {
 		return e
 	}
-	if t.request() == nil && needsLaterRelease(w) { // A node must not be able to make a run that nobody can cancel.
-		return e
-	}
 	e = revise(e, -queue.ReportVersionStep)
 	run := &e.Record.Run
 	run.State, run.Begun = journal.RunQueued, time.Time{}

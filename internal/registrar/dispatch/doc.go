@@ -114,8 +114,8 @@
 //	    their batch, for the cancel of their owner, and when the queue has none of their
 //	    kind left for other actors.
 //	Q36 A run is accepted only if all servers have its MinRelease. An older dispatcher
-//	    neither starts nor ends a waiting run, and keeps its options and its position in
-//	    its group. Only a cancel from when a node had the run still ends it.
+//	    does not start it, and keeps its options and its position in its group. A cancel
+//	    or a limit on its wait still ends it.
 //
 // Schedules have these rules:
 //

@@ -55,7 +55,7 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 		return nil
 	}
 	return s.bulk.start(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
-		if mayDecide(e) {
+		if isQueued(e) {
 			s.end(e, how)
 		}
 		// The result only feeds the count of changed runs, which no client reads for this change.
@@ -73,8 +73,6 @@ func (s *queueState) cancel(c *queue.Cancel) queue.Answer {
 		return s.cancelMany(c)
 	case e == nil:
 		return refusal(queue.Unknown, "the queue has no run %v", c.Run)
-	case isQueued(e) && !mayDecide(e):
-		return refusal(queue.Invalid, "run %v is not canceled: %s", c.Run, waitForRelease(e.Waiting).Text)
 	case s.cancelOne(e, c):
 		// The run was waiting, and the call ended it. Read the entry again, because e has the old state.
 		return queue.Answer{Run: publicRun(s.round.runAt(c.Run)), Count: 1}
@@ -124,8 +122,6 @@ func (s *queueState) cancelOne(e *store.Entry, c *queue.Cancel) bool {
 	switch {
 	case !e.IsOpen() || e.Waiting == nil:
 		// The run is over, or started, which clears Waiting.
-		return false
-	case e.IsWaiting() && !mayDecide(e):
 		return false
 	case e.IsWaiting():
 		s.end(e, canceledBy(c))

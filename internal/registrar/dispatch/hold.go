@@ -64,7 +64,7 @@ func matches(of queue.Selection, k *order.Kind) bool {
 func (s *queueState) releaseOne(e *store.Entry) bool {
 	// If a node reported the run since the backup, it must be tracked rather than queued again.
 	s.endHoldIfStarted(e)
-	if !mayDecide(e) || !e.Restored || !s.order.Has(orderOf(e)) {
+	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) {
 		return false
 	}
 	s.dequeue(e)

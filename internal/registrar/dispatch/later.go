@@ -7,7 +7,6 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -16,9 +15,6 @@ import (
 
 // needsLaterRelease reports whether this dispatcher does not know all options of w.
 func needsLaterRelease(w *queue.Waiting) bool { return !release.Meets(release.Version, w.MinRelease) }
-
-// mayDecide reports whether e is a queued run that this dispatcher may start, change or end.
-func mayDecide(e *store.Entry) bool { return isQueued(e) && !needsLaterRelease(e.Waiting) }
 
 // checkServers refuses a new run or schedule unless all servers know its options. Any of them may store it, or become
 // the dispatcher.
@@ -41,6 +37,6 @@ func (c *Config) checkServers(w *queue.Waiting) (refused queue.Answer) {
 
 // waitForRelease returns the explanation for users that a run needs a later release. To them, nothing takes the run.
 func waitForRelease(w *queue.Waiting) *journal.Wait {
-	text := fmt.Sprintf("an option of it needs servers of release %.40s or later; upgrade them to start or cancel it", w.MinRelease)
+	text := fmt.Sprintf("an option of it needs servers of release %.40s or later; upgrade them, or cancel it", w.MinRelease)
 	return &journal.Wait{Cause: journal.WaitNoPool, Text: text}
 }

@@ -26,43 +26,40 @@ func (w *world) addLater(options ...option) (identity.UUID, []byte) {
 	return e.ID(), store.Marshal(e)
 }
 
-func TestLater_Q36RunIsNeitherStartedNorEnded(t *testing.T) {
+func TestLater_Q36RunIsNotStartedButCanBeCanceled(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
-		failing := w.begins(a, w.add())
-		stored := make(map[identity.UUID][]byte)
-		for _, o := range []option{
-			inGroup, withPlan(queue.Plan{ExpiresIn: time.Minute}), withPlan(queue.Plan{Delay: time.Minute}), after(failing.ID, queue.Plan{}),
-			func(a *queue.Add) { a.Waiting.Unattended = time.Minute },
-		} {
-			id, data := w.addLater(o)
-			stored[id] = data
+		awaited := w.begins(a, w.add())
+		var later []identity.UUID
+		for _, o := range []option{inGroup, withPlan(queue.Plan{Delay: time.Minute}), after(awaited.ID, queue.Plan{})} {
+			id, _ := w.addLater(o)
+			later = append(later, id)
 		}
-		behind, other := w.add(inGroup), w.add()
+		w.add(inGroup)
+		other := w.add()
 		w.newTerm()
 		w.pass(2 * lostPause)
 		w.takes(a, other)
-		w.ask(w.ends(failing, journal.RunFailed))
-		for range 3 {
-			w.pass(queue.MaxWait)
-		}
+		w.ask(w.ends(awaited, journal.RunOK))
+		w.pass(2 * time.Minute)
 		w.takes(a)
-		for id := range stored {
-			w.expect(queue.Invalid, cancels(id))
-		}
-		w.ask(&queue.Add{Record: start(inGroup).Record, Waiting: queue.Waiting{Endpoint: "job", Replace: true}})
-		w.ask(cancelsAll(identity.UUID{}, "alice"))
-		w.pass(time.Minute)
-		if w.entries[behind].IsOpen() {
-			w.Error("an ordinary run has outlasted the cancel of its owner")
-		}
-		for id, want := range stored {
-			if !bytes.Equal(store.Marshal(w.entries[id]), want) {
-				w.Errorf("the stored run has changed to %+v", w.entries[id].Record.Run)
+		for _, id := range later {
+			e := w.entries[id]
+			if !e.IsWaiting() || !bytes.Equal(e.Waiting.LaterOptions, laterOptions) {
+				w.Fatalf("the stored run has changed to %+v", e.Record.Run)
 			}
-			if why, _ := WhyWaits(w.entries[id], time.Now()); why == nil || !strings.Contains(why.Text, "release "+laterRelease) {
+			if why, _ := WhyWaits(e, time.Now()); why == nil || !strings.Contains(why.Text, "release "+laterRelease) {
 				w.Errorf("the run waits for %+v, want the release that it needs", why)
 			}
+		}
+		w.ask(cancels(later[1]))
+		if w.entries[later[1]].IsOpen() {
+			w.Error("the run has outlasted its cancel")
+		}
+		w.ask(cancelsAll(identity.UUID{}, "alice"))
+		w.pass(time.Minute)
+		if w.entries[later[0]].IsOpen() || w.entries[later[2]].IsOpen() {
+			w.Error("a run has outlasted the cancel of its owner")
 		}
 	})
 }
@@ -80,8 +77,9 @@ func TestLater_Q36CopyKeepsTheOptions(t *testing.T) {
 		w.entries[id] = copied.Held()
 		w.newTerm()
 		w.ask(queue.Release{Run: id})
-		if e := w.entries[id]; !e.Restored || !bytes.Equal(e.Waiting.LaterOptions, laterOptions) {
-			w.Errorf("the run is on hold: %v, with the options %x", e.Restored, e.Waiting.LaterOptions)
+		w.takes(w.join("b", "job"))
+		if e := w.entries[id]; !bytes.Equal(e.Waiting.LaterOptions, laterOptions) {
+			w.Errorf("after a hold, the run has the options %x", e.Waiting.LaterOptions)
 		}
 	})
 }

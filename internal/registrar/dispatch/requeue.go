@@ -31,8 +31,7 @@ func (s *queueState) takeRequeues(x *queue.Exchange) {
 		a.cancel = cmp.Or(a.cancel, q.Cancel)
 		// Only a template keeps the parts of a large request.
 		isSmall := len(q.Waiting.Parts) == 0 && len(q.Waiting.Request) <= queue.MaxInline
-		// A node must not be able to make a run that nobody can cancel.
-		if isSmall && !needsLaterRelease(&q.Waiting) && s.retries.of(q.Run.ID).request() == nil {
+		if isSmall && s.retries.of(q.Run.ID).request() == nil {
 			s.retries.restore(q)
 		}
 	}

@@ -278,10 +278,9 @@ func (s *queueState) unindexEndedRun(r *journal.Run) {
 // isQueued reports whether e is a waiting run that still has the request which a node needs to do it.
 func isQueued(e *store.Entry) bool { return e.IsWaiting() && e.Waiting != nil }
 
-// stillWaits reports whether e is a waiting run that this dispatcher may change, and that no bulk change is about to end.
-// e may be nil.
+// stillWaits reports whether e is a run that waits, and that no bulk change is about to end. e may be nil.
 func (s *queueState) stillWaits(e *store.Entry) bool {
-	return e != nil && mayDecide(e) && s.order.Has(orderOf(e))
+	return e != nil && isQueued(e) && s.order.Has(orderOf(e))
 }
 
 // revise returns a copy of the run e that may be changed. Its version, the field Moves, is higher by step, so the copy

@@ -144,7 +144,7 @@ func (s *queueState) cancelUnattended() {
 	// This registrar is named as the canceller.
 	c := &queue.Cancel{By: identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}}
 	s.bulk.start(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
-		if mayDecide(e) && !s.readers.hasTimeLeft(e.ID()) {
+		if isQueued(e) && !s.readers.hasTimeLeft(e.ID()) {
 			c.Reason = fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)
 			s.end(e, canceledBy(c))
 		}
