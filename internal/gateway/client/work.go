@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -168,7 +169,7 @@ func (c *Client) work(actor string, spec job.Spec) request {
 		set("X-Tandem-Kill", "true")
 	}
 	if spec.LostAfter != 0 {
-		r.query.Set(api.ParamLostAfter, spec.Text("lost-after"))
+		r.query.Set(api.ParamLostAfter, runopt.LostAfter(spec.LostAfter).String())
 	}
 	if spec.NoInput && spec.Program == nil && spec.Unattended > 0 {
 		set("X-Tandem-No-Input", "true")
