@@ -93,7 +93,9 @@ type try struct {
 // Try implements [runapi.Backend].
 func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	t := &try{r, b.Gateway, b.local}
-	ctx = client.WithHeader(gateway.WithSender(ctx, r.Sender), t.header(ctx))
+	if r.Op != runapi.Queue || b.local == nil { // Only that needs no HTTP.
+		ctx = client.WithHeader(gateway.WithSender(ctx, r.Sender), t.header(ctx))
+	}
 	if r.Op != runapi.Call && r.Op != runapi.Cancel { // These last as long as the work, which the gateway limits.
 		limited, stop := lag.WithTimeout(ctx, r.Poll+answerTimeout)
 		defer stop()
