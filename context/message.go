@@ -25,7 +25,7 @@ const (
 	Ack                     // The Cancel has arrived, and the task was notified.
 	Grant                   // The receiver may send up to Seq Yields in total.
 
-	Kill   // Cancel the whole actor that Target names.
+	Kill   // Cancel the actor, term, request or context that Target names.
 	Killed // Kill was served, or, with Seq 0, the actor is not there.
 	Ping   // Asks a node for a sign of life.
 	Pong   // Answers a Ping.

@@ -24,7 +24,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Cluster is a command's connection to a cluster. It is safe for concurrent use.
+// A Cluster is a command's connection to a cluster. It is safe for concurrent use. viaGateway implements it, and so does
+// joined, which has a viaGateway in its own process.
 type Cluster interface {
 	// List, Find and Attach are those of [runs.Client].
 	List(ctx context.Context, q journal.RunQuery) (journal.RunList, error)

@@ -26,7 +26,7 @@ const Service = job.Service
 // Window is how many messages may be on their way from the work to its manager, or from there to a reader.
 const Window = 8
 
-// The endpoints of a manager.
+// The endpoints of a manager. Manager.serve in package manager binds each to its method.
 const (
 	StartRun  = cluster.Func[StartRequest, journal.Run]("start")
 	AttachRun = cluster.Task[Attachment, journal.Run, cluster.None, Update, cluster.None]("attach")

@@ -16,11 +16,12 @@
 //
 // A run that is retried waits again, as if its node had returned it.
 //
-// A run passes through these functions:
+// A run passes through these functions. The Manager, the reserver and the consumer are in internal/job/runs/manager.
 //
-//	gateway.queueRun, runs.QueueJob  send the request; the run has its id, so a start in doubt can be repeated
+//	start.queue, Starter.QueueJob    send it from a gateway; the run has its id, so a start in doubt can be repeated
 //	add, commit                      store the run with its key, or answer a repeat with the earlier run
 //	announce                         tells the nodes with actors of that name that runs could begin
+//	Manager.receiveNotice            gets that offer on a node, and consumer.notify starts a reserver
 //	reserver.run, consumer.exchange  reserve a worker on a node, and then ask for a run
 //	take, assign                     choose the next run of the subqueue, and assign it to that node
 //	consumer.startAssigned           notes the run on disk, gives its pool the deadlines, and does the job

@@ -8,7 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A Store keeps the queue for all registrars, and lets one of them at a time change it.
+// A Store keeps the queue for all registrars, and lets one of them at a time change it. History.Lead implements
+// it, with the terms in leader_term.go of the packages replica and postgres.
 type Store interface {
 	// Lead waits until this registrar may change the queue. It fails only when ctx is done. The caller must close the
 	// term before it calls Lead again.

@@ -1,7 +1,7 @@
 // Package goworker is the protocol by which the endpoints of Go actors do runs.
 //
 // The work of a run is an ordinary call or task, which its manager opens under the id of the run. All else passes
-// through two endpoints that each node answers for its actors:
+// through two endpoints that each node answers for its actors, in serveRuns of package cluster:
 //
 //   - [DescribeEndpoint] says what an actor declares.
 //   - [SlotEndpoint] holds one slot, which is the right to do one run. The actor's node grants it, because several
