@@ -29,7 +29,7 @@ const (
 const releasedName = "pool:watch"
 
 // ownEndpoints has the endpoints that nodes and pools add to those of users. They are listed one by one, because users
-// may have others with the same prefixes. A frame has only the name, so rows with one name need the same flags.
+// may have others with the same prefixes.
 var ownEndpoints = [...]struct {
 	name  string
 	flags Flag
@@ -42,13 +42,7 @@ var ownEndpoints = [...]struct {
 	{"actor:slot", Internal | Quiet},
 	{spread.Endpoint, Internal | Quiet},
 	{spread.BacklogEndpoint, Internal | Quiet},
-	{BackendEndpoint, Internal | Quiet},
-	{LineageEndpoint, Internal | Quiet},
-	{WatchJobEndpoint, Internal | Quiet},
-	{TiedEndpoint, Internal | Quiet},
-	{StandingEndpoint, Internal | Quiet},
-	{ListWaitsEndpoint, Internal | Quiet},
-	{BorrowEndpoint, Internal | Quiet},
+	{releasedName, Internal | Quiet},
 }
 
 // Has reports whether the endpoint with that name has the flag. Those of users have none.

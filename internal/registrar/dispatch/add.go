@@ -90,7 +90,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r.Node = identity.NodeID{}
 	r.To = identity.NodeID{}
 	r.LostAfter, r.KilledAfter = 0, 0
-	a.Waiting.LaterOptions = nil // A run that needs no later release has none.
+	a.Waiting.LaterOptions = nil // This release has none, and checkServers has refused the runs of later ones.
 	// The client may have tried to start the run directly on a node. Forget that node, so that its silence cannot get
 	// the queued run declared lost.
 	s.untrack(r.ID)

@@ -158,8 +158,9 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 	case policy.RequeueOnDrain:
 		setRetries(r, max(r.Attempt, 1))
 		kept, given.HasSpare = e.Waiting, true
-	// A node gives back only a small request. A run that has snoozed will probably do so again.
-	case len(given.Parts) > 0 || given.Requeues > 0:
+	// A node gives back only a small request, and drops what it does not know. A run that has snoozed will probably do
+	// so again.
+	case len(given.Parts) > 0 || given.MinRelease != "" || given.Requeues > 0:
 		kept = e.Waiting
 	default:
 		return

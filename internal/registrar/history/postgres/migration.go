@@ -194,6 +194,6 @@ func (s *Store) Ready() error {
 	case <-h.firstCheckDone:
 		return nil
 	default:
-		return finding.OldTables.Errorf("the registrar has not yet checked the tables of its database")
+		return errors.New("the registrar has not yet checked the tables of its database")
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// callAccount precedes an owner in the name under which its failed calls are counted. No owner has this character. The
+// callPrefix precedes an owner in the name under which its failed calls are counted. No owner has this character. The
 // stored sums of all releases have that name.
-const callAccount = "\x01"
+const callPrefix = "\x01"
 
 // CallShare returns how many bytes failed calls may use, of a limit. They are not part of its capacity (S25).
 func CallShare(limit int64) int64 { return limit / callParts }
@@ -34,8 +34,7 @@ func callNote(id identity.UUID, owner string, record []byte) *Note {
 
 // IsCall reports whether e is a failed call. e may be nil.
 func (e *Entry) IsCall() bool {
-	n := e.AsNote()
-	return n != nil && n.Kind == NoteCall
+	return e != nil && (e.hasKind(NoteCall) || isEarlierCall(e))
 }
 
 // Call returns the failed call e without the rest of its record. It is zero if e is something else.

@@ -26,19 +26,16 @@ func earlierExpiry(kind NoteKind) Expiry {
 // toEarlierCall returns a [NoteCall] as the size of a batch, which ages. The account in place of its owner tells it apart.
 func toEarlierCall(e *Entry) *Entry {
 	n := e.Note
-	return &Entry{Note: &Note{ID: n.ID, Kind: NoteSize, Owner: callAccount + n.Owner, Data: n.Data}}
+	return &Entry{Note: &Note{ID: n.ID, Kind: NoteSize, Owner: callPrefix + n.Owner, Data: n.Data}}
 }
 
-// fromEarlierCall is the reverse of toEarlierCall. It returns nil if e has another form.
+func isEarlierCall(e *Entry) bool {
+	return e.Note != nil && e.Note.Expiry == ExpiresOnRelease && strings.HasPrefix(e.Note.Owner, callPrefix)
+}
+
+// fromEarlierCall is the reverse of toEarlierCall.
 func fromEarlierCall(e *Entry) *Note {
-	if e.Note == nil || e.Note.Expiry != ExpiresOnRelease {
-		return nil
-	}
-	owner, isCall := strings.CutPrefix(e.Note.Owner, callAccount)
-	if !isCall {
-		return nil
-	}
-	return callNote(e.Note.ID, owner, e.Note.Data)
+	return callNote(e.Note.ID, strings.TrimPrefix(e.Note.Owner, callPrefix), e.Note.Data)
 }
 
 // earlierSummaryKind is the kind of the events that stand for summaries.
@@ -56,10 +53,11 @@ func toEarlierSummary(e *Entry) *Entry {
 	return &Entry{Event: event, Node: node}
 }
 
-// fromEarlierSummary is the reverse of toEarlierSummary, except for the id. It returns nil if e has another form.
+func isEarlierSummary(e *Entry) bool {
+	return e.Event != nil && e.Event.Kind == earlierSummaryKind && e.Event.IsRoutineEnd()
+}
+
+// fromEarlierSummary is the reverse of toEarlierSummary, except for the id.
 func fromEarlierSummary(e *Entry) *Note {
-	if e.Event == nil || e.Event.Kind != earlierSummaryKind || !e.Event.IsRoutineEnd() {
-		return nil
-	}
 	return summaryNote(e.ID(), e.Event.Trace, e.Event.Time, []byte(e.Event.Cause))
 }

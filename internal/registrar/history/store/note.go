@@ -56,20 +56,32 @@ const (
 // AsNote returns the note that e is, or that it stands for in the form of an earlier release. Otherwise, and if e is nil,
 // it returns nil.
 func (e *Entry) AsNote() *Note {
-	if e == nil {
+	switch {
+	case e == nil:
 		return nil
+	case isEarlierCall(e):
+		return fromEarlierCall(e)
+	case isEarlierSummary(e):
+		return fromEarlierSummary(e)
 	}
-	return cmp.Or(fromEarlierCall(e), fromEarlierSummary(e), e.Note)
+	return e.Note
 }
 
 // Expiry returns how the note e expires. It is zero if e is no note.
 func (e *Entry) Expiry() Expiry {
-	n := e.AsNote()
-	if n == nil {
+	switch {
+	case isEarlierCall(e):
+		return ExpiresAsCall
+	case isEarlierSummary(e):
+		return ExpiresFirst
+	case e.Note == nil:
 		return ExpiresOnRelease
 	}
-	return cmp.Or(n.Expiry, earlierExpiry(n.Kind))
+	return cmp.Or(e.Note.Expiry, earlierExpiry(e.Note.Kind))
 }
+
+// hasKind reports whether e is a note of that kind, in today's form.
+func (e *Entry) hasKind(kind NoteKind) bool { return e.Note != nil && e.Note.Kind == kind }
 
 // IsRoutine reports whether e is among the least valuable entries, such as the event that an idle actor has stopped.
 func (e *Entry) IsRoutine() bool {

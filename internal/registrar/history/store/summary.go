@@ -23,6 +23,5 @@ func summaryNote(id identity.UUID, list journal.TraceID, at time.Time, data []by
 
 // IsSummary reports whether e is the summary of a cancel. e may be nil.
 func (e *Entry) IsSummary() bool {
-	n := e.AsNote()
-	return n != nil && n.Kind == NoteCancelSummary
+	return e != nil && (e.hasKind(NoteCancelSummary) || isEarlierSummary(e))
 }

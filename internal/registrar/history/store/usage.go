@@ -51,8 +51,8 @@ func (e *Entry) Owner() string {
 		return e.Record.Run.By
 	case e.Claim != nil:
 		return e.Claim.Owner
-	case e.Expiry() == ExpiresAsCall:
-		return callAccount + e.AsNote().Owner
+	case e.Note != nil && e.Note.Expiry == ExpiresAsCall:
+		return callPrefix + e.Note.Owner
 	case e.Note != nil:
 		return e.Note.Owner
 	case e.Event == nil:

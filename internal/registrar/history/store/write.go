@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -342,11 +343,9 @@ func (e *Entry) supersedes(earlier *Entry) bool {
 
 // notSaved returns ErrNotSaved for a write that has failed with err.
 func notSaved(err error) error {
-	cause := err
-	for errors.Unwrap(cause) != nil { // The outer errors name paths, which differ between registrars.
-		cause = errors.Unwrap(cause)
-	}
-	return finding.Finding{Code: finding.Unwritten, Cause: cause.Error()}.Errorf("%w: %w", ErrNotSaved, err)
+	text := err.Error() // Only the last part names no path, and bbolt wraps none of its errors.
+	cause := strings.TrimSpace(text[strings.LastIndex(text, ":")+1:])
+	return finding.Finding{Code: finding.Unwritten, Cause: cause}.Errorf("%w: %w", ErrNotSaved, err)
 }
 
 // recordWriteResult records the result of the last write, and logs when writing starts to fail or recovers.
