@@ -24,7 +24,7 @@ import (
 // newRun returns the request of ann for a run of grind.
 func newRun(o runopt.Options) gateway.NewRun {
 	spec := job.Spec{Endpoint: string(grind), Arg: []byte("0"), NoInput: true, Unattended: runs.Forever, Options: o}
-	return gateway.NewRun{Sender: runapi.Sender{Owner: "ann"}, ID: identity.New(), Actor: "shop", Spec: spec, Body: spec.Arg}
+	return client.NewRun(runapi.Sender{Owner: "ann"}, "shop", identity.New(), "", spec)
 }
 
 func TestQueue_withoutHTTPIsTheSameRequest(t *testing.T) {
@@ -40,7 +40,9 @@ func TestQueue_withoutHTTPIsTheSameRequest(t *testing.T) {
 			r := newRun(o)
 			_, err := local.Queue(s.Context(), r)
 			s.must(err)
-			_, err = client.InProcess(local).QueueAs(gateway.WithSender(s.Context(), r.Sender), r.Actor, r.ID, r.Spec)
+			given := r.Spec
+			given.Options = o
+			_, err = client.InProcess(local).QueueAs(gateway.WithSender(s.Context(), r.Sender), r.Actor, r.ID, given)
 			s.must(err)
 			if run, err := local.Queue(s.Context(), r); err != nil || run.ID != r.ID {
 				s.Errorf("a repeat gets the run %v, %v", run.ID, err)

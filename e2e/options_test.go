@@ -241,7 +241,11 @@ func (c *optionCase) tryRun(e optionEntrance) {
 	c.check(id.UnmarshalText([]byte(strings.TrimSpace(e.queue(c)))))
 	c.expect("the stored run", id, func(optionRow) bool { return true })
 	c.send("DELETE", "/v1/runs/"+id.String(), "", new(any))
-	c.expect("the retry", c.post("/v1/runs/"+id.String()+"/retry").ID, func(r optionRow) bool { return r.isRepeated })
+	retry := c.post("/v1/runs/" + id.String() + "/retry")
+	c.expect("the retry", retry.ID, func(r optionRow) bool { return r.isRepeated })
+	if s := c.stored(retry.ID); s.NotBefore.After(time.Now().Add(time.Hour)) || !s.Expires.IsZero() {
+		c.Errorf("the retry has the times of the first run: %+v", s)
+	}
 }
 
 func (c *optionCase) trySchedule(e optionEntrance) {

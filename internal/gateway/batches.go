@@ -241,7 +241,7 @@ type cancelBatchInput struct {
 
 // cancelBatch goes on if the client disconnects, because users press Stop and close the page.
 func (g *Gateway) cancelBatch(ctx context.Context, in *cancelBatchInput) (*output[CanceledBatch], error) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), g.cfg.MaxWait)
+	ctx, stop := contextForCancel(ctx, g.cfg.MaxWait)
 	defer stop()
 	n, s, err := g.findBatch(ctx, &in.BatchRef, tokens.Cancel)
 	if err != nil {

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -132,10 +131,14 @@ type cancelContextInput struct {
 // endTimeout is how long the answer to a cancel waits for the end of the work. Proxies usually wait for a minute.
 const endTimeout = 30 * time.Second
 
-// contextForCancel returns the ctx in which a request cancels work and waits for its end. The cancel goes on if the client
-// disconnects, because users press Stop and close the page. timeout is the usual limit of its route.
-func (g *Gateway) contextForCancel(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(ctx), cmp.Or(g.cancelTimeout, timeout))
+// contextForCancel returns the ctx in which a request cancels work and waits for its end. The cancel goes on for up to
+// timeout if the client disconnects, because users press Stop and close the page. At a command's own gateway, its
+// deadline and its Ctrl-C apply instead.
+func contextForCancel(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if isOwnNode(ctx) {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), timeout)
 }
 
 // A cancelOutput has the status 200 if the work has ended, and 202 if it is still ending.
@@ -150,7 +153,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := g.contextForCancel(asClient(ctx, n), endTimeout)
+	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
 	in.Tree, in.Chain = in.WithTree, in.WithChain
 	c, err := g.newCancel(ctx, in.ID, in.Why)

@@ -169,7 +169,6 @@ type Gateway struct {
 
 	hasWarnedOfOwners atomic.Bool
 
-	cancelTimeout time.Duration   // If not zero, how long a cancel of an id or an owner waits for the end of its work.
 	startDelay    time.Duration   // Tests lengthen it.
 	startTime     time.Duration   // Likewise.
 	draining      context.Context // done once work may no longer wait for a worker

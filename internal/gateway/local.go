@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -41,6 +40,7 @@ type Local struct {
 	gateway   func() *Gateway
 	guard     *web.Guard
 	isCommand bool
+	starts    chan func() // To the idle goroutines of [Local.Queue].
 
 	mu       sync.Mutex              // Guards handlers.
 	handlers map[string]http.Handler // By resource, such as "batches".
@@ -49,7 +49,7 @@ type Local struct {
 // ForPrograms returns the gateway at which Go programs use runs through n. They have the rights of a token with the scope
 // call; [WithSender] names the owner. When mayWait is done, it refuses the work that waits for a worker.
 func ForPrograms(mayWait context.Context, n *cluster.Node) *Local {
-	return &Local{guard: &web.Guard{Where: "node", Delegates: admitSender}, gateway: sync.OnceValue(func() *Gateway {
+	return &Local{starts: make(chan func()), guard: &web.Guard{Where: "node", Delegates: admitSender}, gateway: sync.OnceValue(func() *Gateway {
 		g := newGateway(Config{MaxContexts: maxProgramRequests, MaxBody: int64(n.MaxMessage())})
 		g.node.Store(n)
 		g.jobs.Draining = mayWait
@@ -67,18 +67,19 @@ func admitSender(ctx context.Context, _ string) (_ context.Context, caller strin
 }
 
 // ForCommand returns the gateway of a command that has joined the cluster as the node n. The command holds the keys of the
-// cluster, so its requests have every right, and act as n itself. A cancel waits for the end of its work for cancelTimeout.
-func ForCommand(n *cluster.Node, cancelTimeout time.Duration) *Local {
+// cluster, so its requests have every right, and act as n itself. Only their own ctx limits them.
+func ForCommand(n *cluster.Node) *Local {
 	return &Local{isCommand: true, guard: &web.Guard{Where: "node", Insecure: true}, gateway: sync.OnceValue(func() *Gateway {
 		g := newGateway(Config{})
 		g.node.Store(n)
-		g.cancelTimeout = cancelTimeout
 		return g
 	})}
 }
 
 // ownNodeKey marks the context of a request whose client is the node of the gateway.
 type ownNodeKey struct{}
+
+func isOwnNode(ctx context.Context) bool { return ctx.Value(ownNodeKey{}) != nil }
 
 // RoundTrip implements [http.RoundTripper].
 func (l *Local) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -87,7 +88,9 @@ func (l *Local) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	// Building all routes would make a short command take half as long again.
 	resource, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
-	return pipeTo(context.WithValue(context.WithoutCancel(r.Context()), ownNodeKey{}, true), l.handlerFor(resource), r)
+	// A command cannot leave its gateway behind. So the handler ends with the request, and its answer is awaited.
+	ctx := context.WithValue(r.Context(), ownNodeKey{}, true)
+	return pipeTo(ctx, l.handlerFor(resource), r.WithContext(context.WithoutCancel(ctx)))
 }
 
 // handlerFor returns a handler with the routes below /v1/resource. It builds them at their first use.

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -12,7 +11,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -36,108 +34,98 @@ type NewRun struct {
 const maxKey = 255
 
 // Queue does for r what the routes do for a request with X-Tandem-Queue and X-Tandem-Run. The error is a problem, or the
-// cause of ctx. If ctx ends while the run may be on its way, the start goes on until its own deadline, so that a cancel
-// finds it.
+// cause of ctx. As with a request, the start goes on until its own deadline if ctx ends first, so that a cancel finds it.
 func (l *Local) Queue(ctx context.Context, r NewRun) (journal.Run, error) {
-	admitted, refused := l.guard.Admit(WithSender(onlyTrace(ctx), r.Sender), r.User)
+	request, refused := l.guard.Admit(WithSender(onlyTrace(ctx), r.Sender), r.User)
 	if refused != nil {
 		return journal.Run{}, refused
 	}
-	in, query, err := r.input()
-	if err != nil {
-		return journal.Run{}, refusal(err).problem
-	}
-	s, err := l.gateway().beginStart(admitted, in, "")
-	if err != nil {
-		return journal.Run{}, refusal(err).problem
-	}
-	b := s.g.newBody(admitted)
-	end := func() {
-		s.j.Close()
-		b.Free()
-	}
-	request, err := s.takeBody(b, slices.Clone(r.Body), query) // The start may outlast its caller.
-	if err != nil {
-		end()
-		return journal.Run{}, refusal(err).problem
-	}
-	s.caller = ctx
-	a := s.queueOnce(request)
-	switch {
-	case a.run != nil:
-		end()
+	r.Body = slices.Clone(r.Body) // The start may outlast its caller.
+	done := make(chan *answer, 1)
+	l.begin(func() { done <- l.gateway().queueFor(request, &r) })
+	select {
+	case a := <-done:
+		if a.problem != nil {
+			return journal.Run{}, a.problem
+		}
 		return *a.run, nil
-	case ctx.Err() == nil || a.problem.IsRefusal():
-		end()
-		return journal.Run{}, cmp.Or[error](context.Cause(ctx), a.problem)
+	case <-ctx.Done():
+		return journal.Run{}, context.Cause(ctx)
 	}
-	s.caller = nil
-	go func() {
-		defer end()
-		s.settle(request)
-	}()
-	return journal.Run{}, context.Cause(ctx)
 }
 
-// settlePause is the time between two tries of settle.
-const settlePause = 500 * time.Millisecond
+// keepStarter is how long a goroutine waits for a further start.
+const keepStarter = time.Second
 
-// settle repeats a start whose caller has left, until the cluster has answered or endTimeout has passed. With its id, a
-// repeat adds no second run.
-func (s *start) settle(request journal.Hash) {
-	ctx, stop := context.WithTimeout(context.Background(), endTimeout)
-	defer stop()
+// begin runs start on a goroutine that has finished another, or else on a new one. A new one must grow its stack three
+// times, which adds 6 % to the cost of queuing a run.
+func (l *Local) begin(start func()) {
+	select {
+	case l.starts <- start:
+	default:
+		go l.runStarts(start)
+	}
+}
+
+// runStarts runs start and further ones, until none comes or the node drains.
+func (l *Local) runStarts(start func()) {
+	idle := time.NewTimer(keepStarter)
+	defer idle.Stop()
 	for {
-		p := s.queueOnce(request).problem
-		isOutage := p != nil && p.Status >= http.StatusBadGateway && p.Code != string(job.CodeStopping)
-		if !isOutage || sleep.For(ctx, settlePause) != nil {
+		start()
+		idle.Reset(keepStarter)
+		select {
+		case start = <-l.starts:
+		case <-idle.C:
+			return
+		case <-l.gateway().jobs.Draining.Done():
 			return
 		}
 	}
 }
 
-// queueOnce queues the run of s unless it exists, and passes a cancel of the request on to it.
-func (s *start) queueOnce(request journal.Hash) *answer {
+// queueFor is to r what serveJob is to a request. ctx has passed the guard.
+func (g *Gateway) queueFor(ctx context.Context, r *NewRun) *answer {
+	if _, err := queue.ParseID(r.ID.String()); err != nil {
+		return refusal(web.Problemf(http.StatusBadRequest, "invalid", "the id of the run: %v", err))
+	}
+	if utf8.RuneCountInString(r.Key) > maxKey {
+		return refusal(web.Problemf(http.StatusUnprocessableEntity, "invalid", "an idempotency key may have %d characters", maxKey))
+	}
+	in := &runInput{Name: r.Actor, Endpoint: r.Spec.Endpoint}
+	in.Type, in.Key = web.JSON, r.Key
+	in.mode = api.Mode{Spec: r.Spec, Queue: true, Run: r.ID, IsUsersID: true}
+	var query url.Values
+	if r.Spec.Program != nil {
+		in.program, query = new(Program), url.Values{"endpoint": {in.Endpoint}}
+	}
+	s, err := g.beginStart(ctx, in, "")
+	if err != nil {
+		return refusal(err)
+	}
+	defer s.j.Close()
+	b := g.newBody(ctx)
+	defer b.Free()
+	if err := b.Take(r.Body, g.cfg.MaxBody, costRun); err != nil {
+		return refusal(err)
+	}
+	request := in.hash(keyOwner(ctx), query, b.Data)
+	s.work = job.Work{Actor: r.Actor, Spec: r.Spec}
+	if in.program == nil {
+		if err := b.takeJSON(); err != nil {
+			return refusal(err)
+		}
+		s.work.Arg = b.Data
+		keepPlain(&s.work, nil)
+	}
+	if err := s.findParent(); err != nil {
+		return refusal(err)
+	}
 	a := s.once(request, s.queue)
 	if a.run != nil {
 		s.finish(a)
 	}
 	return a
-}
-
-// input checks r as the route checks its parameters, and returns these.
-func (r *NewRun) input() (in *runInput, query url.Values, _ error) {
-	if _, err := queue.ParseID(r.ID.String()); err != nil {
-		return nil, nil, web.Problemf(http.StatusBadRequest, "invalid", "the id of the run: %v", err)
-	}
-	if utf8.RuneCountInString(r.Key) > maxKey {
-		return nil, nil, web.Problemf(http.StatusUnprocessableEntity, "invalid", "an idempotency key may have %d characters", maxKey)
-	}
-	in = &runInput{Name: r.Actor, Endpoint: r.Spec.Endpoint}
-	in.Type, in.Key = web.JSON, r.Key
-	in.mode = api.Mode{Spec: r.Spec, Queue: true, Run: r.ID, IsUsersID: true}
-	if r.Spec.Program != nil {
-		in.program, query = new(Program), url.Values{"endpoint": {in.Endpoint}}
-	}
-	return in, query, nil
-}
-
-// takeBody is to data what decodeAndRun is to the body of a request. It completes s.work, and returns the result of
-// [runInput.hash].
-func (s *start) takeBody(b *body, data []byte, query url.Values) (request journal.Hash, _ error) {
-	if err := b.Take(data, s.g.cfg.MaxBody, costRun); err != nil {
-		return request, err
-	}
-	request = s.in.hash(keyOwner(s.j.Context()), query, data)
-	s.work = job.Work{Actor: s.in.Name, Spec: s.in.mode.Spec}
-	if s.in.program == nil {
-		if err := b.takeJSON(); err != nil {
-			return request, err
-		}
-		s.work.Arg = b.Data
-		keepPlain(&s.work, nil)
-	}
-	return request, s.findParent()
 }
 
 // onlyTrace returns a context with the trace and the baggage of ctx, but not its other values, which may be an endpoint's.

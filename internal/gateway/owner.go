@@ -116,7 +116,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := g.contextForCancel(asClient(ctx, n), endTimeout)
+	ctx, stop := contextForCancel(asClient(ctx, n), endTimeout)
 	defer stop()
 	by, _ := cluster.Self(ctx)
 	client := runs.Client{Node: n, Kill: in.Kill, Wave: in.WaveID()}

@@ -93,7 +93,7 @@ func (g *Gateway) beginReader(ctx context.Context, n *cluster.Node) (*job.Job, e
 
 // asClient returns a context in which n acts in the name of the client of the request.
 func asClient(ctx context.Context, n *cluster.Node) context.Context {
-	if ctx.Value(ownNodeKey{}) != nil { // The client is n itself, and others see it as alice, not as alice@alice.
+	if isOwnNode(ctx) { // The client is n itself, and others see it as alice, not as alice@alice.
 		return n.As(ctx, n.ID().Name, n.ID().UUID)
 	}
 	return n.As(ctx, web.Caller(ctx), identity.New())

@@ -219,7 +219,7 @@ func IsEnding(err error) bool {
 // stopRun cancels what has an id and waits for its end, for clients that expect a run. It goes on if the client
 // disconnects, because users press Stop and close the page. The error is a problem.
 func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why Why) (runs.Stopped, error) {
-	ctx, stop := g.contextForCancel(ctx, g.cfg.MaxWait)
+	ctx, stop := contextForCancel(ctx, g.cfg.MaxWait)
 	defer stop()
 	c, err := g.newCancel(ctx, id, why)
 	if err != nil {

@@ -27,8 +27,6 @@ type start struct {
 	in      *runInput
 	work    job.Work
 	lineage journal.Lineage // of the job that has sent the request
-	// The end of caller interrupts the start. It is nil unless the start runs on the goroutine of its client.
-	caller context.Context
 }
 
 // beginStart admits the request of ctx from the address client. The caller must close its job.
@@ -39,19 +37,6 @@ func (g *Gateway) beginStart(ctx context.Context, in *runInput, client string) (
 	}
 	j, err := g.jobs.Begin(outlasting(ctx), n, job.Request{By: web.Caller(ctx), Actor: in.Name, Endpoint: in.wanted(), Client: client})
 	return &start{g: g, node: n, j: j, in: in}, err
-}
-
-// untilCallerLeaves returns a ctx that also ends with s.caller.
-func (s *start) untilCallerLeaves(ctx context.Context) (_ context.Context, stop func()) {
-	if s.caller == nil {
-		return ctx, func() {}
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	unwatch := context.AfterFunc(s.caller, func() { cancel(job.ErrDisconnected) })
-	return ctx, func() {
-		unwatch()
-		cancel(nil)
-	}
 }
 
 // once calls begin to start the run, unless its key or its id has one. request is the result of [runInput.hash]. begin
@@ -94,13 +79,6 @@ func (s *start) findOrStart(ctx context.Context, begin func() (*answer, bool)) *
 		a, _ := begin()
 		return a
 	}
-	return s.findByKey(ctx, begin)
-}
-
-// findByKey is findOrStart for work that has a key.
-func (s *start) findByKey(ctx context.Context, begin func() (*answer, bool)) *answer {
-	ctx, stop := s.untilCallerLeaves(ctx)
-	defer stop()
 	key := ownedKey{Owner: keyOwner(ctx), Text: s.in.Key}
 	if key.Text == "" {
 		key.Run = s.in.mode.Run
@@ -145,9 +123,7 @@ func (s *start) queue() (a *answer, isFinal bool) {
 	defer stop()
 	// Repeats through a closed node cannot succeed, and at a shared port they would hold up the stop of the server.
 	defer context.AfterFunc(s.g.closed, stop)()
-	ctx, forget := s.untilCallerLeaves(ctx)
-	defer forget()
-	if web.MayLeave(ctx) && s.in.mode.Run == id && !s.work.BypassesQueue(s.in.Name) { // With its id, the client can repeat the start at another server.
+	if s.in.mode.Run == id && !s.work.BypassesQueue(s.in.Name) { // With its id, the client can repeat the start at another server.
 		watched, unwatch := untilTrouble(ctx)
 		defer unwatch()
 		ctx = watched

@@ -3,11 +3,14 @@ package remote
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -95,69 +98,80 @@ func explainBatchProblem(err error) error {
 	return explainRead(err)
 }
 
+// refusalsOfRuns are the codes with which the queue refuses a new run.
+var refusalsOfRuns = []job.Code{job.CodeNotAllowed, job.CodeArgument, job.CodeEndpointNotFound, job.CodeCanceled, api.CodeParentCanceled, api.CodeIDReused}
+
+// explain is explainBatchProblem, but keeps the released exit code of a joined command whose run is refused.
+func (c gatewayBatches) explain(err error) error {
+	if p, ok := errors.AsType[*web.Problem](err); ok && c.gw.IsInProcess() && slices.Contains(refusalsOfRuns, job.Code(p.Code)) {
+		return cli.Errorf(cli.Failed, "", "%w", err)
+	}
+	return explainBatchProblem(err)
+}
+
 func (c gatewayBatches) Describe(ctx context.Context, ref batches.Ref) (batches.Batch, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	b, err := c.gw.Batch(ctx, ref)
-	return b, explainBatchProblem(err)
+	return b, c.explain(err)
 }
 
 func (c gatewayBatches) Recent(ctx context.Context, label, by string, limit int) (batches.BatchList, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	list, err := c.gw.Batches(ctx, label, by, limit)
-	return list, explainBatchProblem(err)
+	return list, c.explain(err)
 }
 
 func (c gatewayBatches) Change(ctx context.Context, ref batches.Ref, change batches.Change) (batches.Batch, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	b, err := c.gw.ChangeBatch(ctx, ref, change)
-	return b, explainBatchProblem(err)
+	return b, c.explain(err)
 }
 
 func (c gatewayBatches) Cancel(ctx context.Context, ref batches.Ref, reason string, kill bool) (batches.Selection, int, error) {
 	answer, err := c.gw.CancelBatch(ctx, ref, reason, kill)
-	return answer.Selection, answer.Canceled, explainBatchProblem(err)
+	return answer.Selection, answer.Canceled, c.explain(err)
 }
 
 func (c gatewayBatches) Retry(ctx context.Context, ref batches.Ref, r batches.Retry) (batches.Retried, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, changeTimeout)
 	defer stop()
 	result, err := c.gw.RetryBatch(ctx, ref, r)
-	return result, explainBatchProblem(err)
+	return result, c.explain(err)
 }
 
 func (c gatewayBatches) RetryRun(ctx context.Context, run journal.Run, r batches.Retry) (journal.Run, bool, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	repeat, isNew, err := c.gw.RetryRun(ctx, run.ID, r)
-	return repeat, isNew, explainBatchProblem(err)
+	return repeat, isNew, c.explain(err)
 }
 
 func (c gatewayBatches) Release(ctx context.Context, r batches.Release) (int, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, changeTimeout)
 	defer stop()
 	n, err := c.gw.Release(ctx, r)
-	return n, explainBatchProblem(err)
+	return n, c.explain(err)
 }
 
 func (c gatewayBatches) SetSize(ctx context.Context, size queue.Size) error {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, describeTimeout)
 	defer stop()
-	return explainBatchProblem(c.gw.SizeBatch(ctx, size))
+	return c.explain(c.gw.SizeBatch(ctx, size))
 }
 
 func (c gatewayBatches) Failures(ctx context.Context, q failures.Query) (failures.Report, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, countTimeout)
 	defer stop()
 	report, err := c.gw.Failures(ctx, q)
-	return report, explainBatchProblem(err)
+	return report, c.explain(err)
 }
 
 func (c gatewayBatches) RetryFailures(ctx context.Context, q failures.Query, r batches.Retry) (failures.Retried, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, changeTimeout)
 	defer stop()
 	result, err := c.gw.RetryFailures(ctx, q, r)
-	return result, explainBatchProblem(err)
+	return result, c.explain(err)
 }

@@ -37,7 +37,7 @@ func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why 
 		return Canceled{}, classifiedError{ExplainGateway(err), ErrNoMatch}
 	}
 	if err != nil {
-		return canceledBefore(err), ExplainGateway(err)
+		return failedCancel(ctx, err)
 	}
 	result := Canceled{What: answer.All, Others: answer.Others}
 	if !all {
@@ -49,12 +49,16 @@ func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why 
 	return result, nil
 }
 
-// canceledBefore returns what a cancel has done although it has failed with err.
-func canceledBefore(err error) Canceled {
-	if p, ok := errors.AsType[*web.Problem](err); ok {
-		return Canceled{What: p.Stopped}
+// failedCancel returns what a cancel has done although it has failed with err, and the error for the user.
+func failedCancel(ctx context.Context, err error) (Canceled, error) {
+	p, ok := errors.AsType[*web.Problem](err)
+	switch {
+	case !ok:
+		return Canceled{}, ExplainGateway(err)
+	case errors.Is(ctx.Err(), context.Canceled):
+		return Canceled{What: p.Stopped}, context.Cause(ctx)
 	}
-	return Canceled{}
+	return Canceled{What: p.Stopped}, ExplainGateway(err)
 }
 
 // CancelActor first looks for the actor, because the error of the cancel alone does not tell a misspelled name, or a
@@ -85,7 +89,7 @@ func (c viaGateway) CancelID(ctx context.Context, id string, why gateway.Why) (r
 		hintKill += " --tree"
 	}
 	hintKill += " --kill"
-	ctx, stop := withGatewayTimeout(ctx, c.gw, CancelTimeout)
+	ctx, stop := context.WithTimeout(ctx, CancelTimeout)
 	defer stop()
 	answer, err := c.gw.CancelRun(ctx, id, why)
 	switch {
@@ -107,11 +111,11 @@ func (c viaGateway) CancelID(ctx context.Context, id string, why gateway.Why) (r
 }
 
 func (c viaGateway) CancelOwner(ctx context.Context, owner string, why gateway.Why) (Canceled, error) {
-	ctx, stop := withGatewayTimeout(ctx, c.gw, CancelTimeout)
+	ctx, stop := context.WithTimeout(ctx, CancelTimeout)
 	defer stop()
 	answer, err := c.gw.CancelOwner(ctx, owner, why)
 	if err != nil {
-		return canceledBefore(err), ExplainGateway(err)
+		return failedCancel(ctx, err)
 	}
 	result := Canceled{What: answer.Stopped, IsAccepted: true}
 	if !c.gw.IsInProcess() { // The token has decided the name of the canceller, and may not be allowed to see more than ids.

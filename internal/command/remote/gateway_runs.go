@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -166,5 +167,8 @@ func (c viaGateway) CancelBatch(ctx context.Context, batch identity.UUID, reason
 
 func (c viaGateway) Explain(ctx context.Context, id string) (*gateway.Explained, error) {
 	x, err := c.gw.Explain(ctx, id)
+	if c.gw.IsInProcess() && hasCode(err, job.CodeUnreachable) {
+		return x, cli.Errorf(cli.Unreachable, "ask a registrar by HTTP, with --registrar or $REGISTRAR_ADDR", "%w", err)
+	}
 	return x, ExplainGateway(err)
 }

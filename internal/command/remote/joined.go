@@ -42,7 +42,7 @@ type joined struct {
 
 // Joined returns the cluster that n has joined. Jobs run in the name of n.
 func Joined(n *cluster.Node) Cluster {
-	return &joined{viaGateway: viaGateway{client.InProcess(gateway.ForCommand(n, CancelTimeout))}, node: n, runs: runs.Client{Node: n, Me: job.Owner(n.ID().Name)}}
+	return &joined{viaGateway: viaGateway{client.InProcess(gateway.ForCommand(n))}, node: n, runs: runs.Client{Node: n, Me: job.Owner(n.ID().Name)}}
 }
 
 func (c *joined) List(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {

@@ -31,7 +31,7 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 	}
 	var run journal.Run
 	if t.local != nil {
-		run, err = t.local.Queue(ctx, gateway.NewRun{Sender: t.Sender, ID: t.Run, Actor: t.Actor, Spec: spec, Key: t.key(), Body: client.BodyOf(&spec)})
+		run, err = t.local.Queue(ctx, client.NewRun(t.Sender, t.Actor, t.Run, t.key(), spec))
 	} else {
 		run, err = t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
 	}

@@ -335,7 +335,12 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 		if err != nil {
 			return nil, err
 		}
-		return c.checkStatus(resp)
+		resp, err = c.checkStatus(resp)
+		// Only a cancel that has reached some work says more than the cause.
+		if p, ok := errors.AsType[*web.Problem](err); ok && isCanceled(ctx) && p.Stopped == nil {
+			return nil, context.Cause(ctx)
+		}
+		return resp, err
 	}
 	resp, err := c.transport.RoundTrip(req) // It follows no redirect, which would turn the request into a GET.
 	if err != nil {

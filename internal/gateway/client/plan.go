@@ -7,12 +7,15 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -24,6 +27,22 @@ func (c *Client) QueueAs(ctx context.Context, actor string, id identity.UUID, sp
 	r.header.Set("X-Tandem-Run", id.String())
 	err = c.call(ctx, r, &run)
 	return run, err
+}
+
+// NewRun returns the request of [Client.QueueAs] for [gateway.Local.Queue]. key is as in the header Idempotency-Key.
+func NewRun(from runapi.Sender, actor string, id identity.UUID, key string, spec job.Spec) gateway.NewRun {
+	roundDurations(&spec.Options)
+	return gateway.NewRun{Sender: from, ID: id, Actor: actor, Spec: spec, Key: key, Body: bodyOf(&spec)}
+}
+
+// roundDurations takes a nanosecond from the few durations that seconds in a float cannot hold. Release 0.6.0 sends them
+// that way, so the stored hash of an id or a key has those values.
+func roundDurations(o *runopt.Options) {
+	for _, d := range []*time.Duration{&o.RetryDelay, &o.Delay, &o.ExpiresIn} {
+		if *d%time.Second != 0 {
+			*d, _ = time.ParseDuration(seconds(d.Seconds()) + "s") // It is a number with a unit.
+		}
+	}
 }
 
 // addPlan adds the options of [job.Spec.Plan] to r.

@@ -10,9 +10,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 )
 
-// BodyOf returns the body of the request for spec. JSON would replace bytes that are not UTF-8, so members of a program
+// bodyOf returns the body of the request for spec. JSON would replace bytes that are not UTF-8, so members of a program
 // with such bytes go as base64.
-func BodyOf(spec *job.Spec) []byte {
+func bodyOf(spec *job.Spec) []byte {
 	p := spec.Program
 	if p == nil {
 		return spec.Arg

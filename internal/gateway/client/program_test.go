@@ -2,8 +2,12 @@ package client
 
 import (
 	"testing"
+	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 func TestProgram_usesBase64OnlyWhereItMust(t *testing.T) {
@@ -14,8 +18,17 @@ func TestProgram_usesBase64OnlyWhereItMust(t *testing.T) {
 		`{"fetch":["a"],"dir_base64":"6Q=="}`:        {Dir: "\xe9", Fetch: []string{"a"}},
 		`{"env_base64":{"A":"6Q==","B":"YQ=="}}`:     {Env: map[string]string{"A": "\xe9", "B": "a"}},
 	} {
-		if got := BodyOf(&job.Spec{Program: &args, NoInput: true}); string(got) != want {
+		if got := bodyOf(&job.Spec{Program: &args, NoInput: true}); string(got) != want {
 			t.Errorf("the body is %s, want %s", got, want)
 		}
+	}
+}
+
+func TestNewRun_hasTheDurationsThatRelease06HasHashed(t *testing.T) {
+	t.Parallel()
+	given := runopt.Options{RetryDelay: 1118 * time.Millisecond, Delay: 1500 * time.Millisecond, ExpiresIn: time.Hour}
+	got := NewRun(runapi.Sender{}, "a", identity.New(), "", job.Spec{Options: given}).Spec
+	if got.RetryDelay != given.RetryDelay-1 || got.Delay != given.Delay || got.ExpiresIn != given.ExpiresIn {
+		t.Errorf("the durations are %v, %v and %v", got.RetryDelay, got.Delay, got.ExpiresIn)
 	}
 }

@@ -109,6 +109,7 @@ func (c *Client) Queue(ctx context.Context, actor string, id identity.UUID, isFr
 
 // queued returns the request that queues spec.
 func (c *Client) queued(actor string, spec job.Spec) request {
+	roundDurations(&spec.Options)
 	r := c.work(actor, spec)
 	r.header.Set("X-Tandem-Queue", "true")
 	r.header.Set(web.HeaderPrefer, "respond-async")
@@ -136,7 +137,7 @@ func (r *request) addOrder(spec *job.Spec) {
 func (c *Client) work(actor string, spec job.Spec) request {
 	r := request{
 		method: http.MethodPost, path: "/v1/actors/" + segment(actor) + "/" + segment(spec.Endpoint),
-		query: url.Values{}, header: http.Header{"Content-Type": {web.JSON}}, body: BodyOf(&spec),
+		query: url.Values{}, header: http.Header{"Content-Type": {web.JSON}}, body: bodyOf(&spec),
 	}
 	if spec.Program != nil {
 		r.path = "/v1/exec/" + segment(actor)

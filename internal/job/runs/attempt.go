@@ -78,6 +78,7 @@ func atAttempt(run journal.Run, a *journal.Attempt) journal.Run {
 	run.Begun, run.Ended = a.Begun, a.Ended
 	run.State, run.Reason = a.State, a.Reason
 	run.Exit, run.Drained = a.Exit, a.Drained
+	run.LostByTime, run.CanceledAfter = false, ""
 	run.Canceller = identity.ActorID{}
 	run.Progress = nil
 	return run

@@ -41,6 +41,9 @@ func (p *Plain) Parse() (Options, error) {
 		Delay: p.Delay, At: p.At, ExpiresIn: p.ExpiresIn,
 		Unique: p.Unique, AfterTree: p.AfterTree, AfterAny: p.AfterAny,
 	}
+	if p.DeployWait != 0 && p.DeployWait <= noDeployWait {
+		o.DeployWait = -1
+	}
 	if p.Retries != 0 {
 		o.Retries = new(max(0, p.Retries))
 	}

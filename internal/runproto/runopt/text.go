@@ -150,13 +150,16 @@ func ParsePause(text string) (time.Duration, error) {
 	return d, nil
 }
 
+// noDeployWait is the longest wait that counts as none. The clients round every duration up to this.
+const noDeployWait = time.Millisecond
+
 // parseDeployWait gives a negative result for 0s, which overrides the default of a function.
 func parseDeployWait(text string) (time.Duration, error) {
 	d, err := duration.Parse(text)
 	if err != nil || d < 0 {
 		return 0, errDeployWait
 	}
-	if d <= time.Millisecond { // The clients round every duration up to this.
+	if d <= noDeployWait {
 		return -1, nil
 	}
 	return d, checkDeployWait(d)
