@@ -84,6 +84,9 @@ func (d nodeDoor) OpenSlot(ask goworker.Ask) (goworker.LocalSlot, error) {
 	return slot, nil
 }
 
+// Closed is closed when the closing node has sent its last messages.
+func (d nodeDoor) Closed() <-chan struct{} { return d.node.engine.Closing.Done() }
+
 // AttachBackends lets the node carry out its requests about runs, and those of nodes without a backend. When its mayWait
 // is done, a backend refuses the calls that wait for a worker. isForMachines says that the senders may have fewer rights
 // than the node. During a drain, the node's own work may still wait for workers. Other nodes must do that elsewhere.

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -67,8 +68,9 @@ func (l *Local) begin(start func()) {
 	}
 }
 
-// runStarts runs start and further ones, until none comes or the node drains.
+// runStarts runs start and further ones, until none comes or the node closes.
 func (l *Local) runStarts(start func()) {
+	closed := l.gateway().node.Load().Internal(door.Key{}).Closed()
 	idle := time.NewTimer(keepStarter)
 	defer idle.Stop()
 	for {
@@ -78,7 +80,7 @@ func (l *Local) runStarts(start func()) {
 		case start = <-l.starts:
 		case <-idle.C:
 			return
-		case <-l.gateway().jobs.Draining.Done():
+		case <-closed:
 			return
 		}
 	}
