@@ -46,7 +46,7 @@ func TestExec_saysWhyAGatewayHasNotQueuedTheRun(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodDelete {
 				isCanceled.Store(true)
-			} else if got := fmt.Sprint(r.URL.Query()["ordered"], r.URL.Query()["lost_after"], r.Header["X-Tandem-Priority"], r.Header["X-Tandem-Group"], r.Header["X-Tandem-Replace"]); got != "[true] [1m] [3] [a%20b] [true]" {
+			} else if got := fmt.Sprint(r.URL.Query()["lost_after"], r.Header["X-Tandem-Priority"], r.Header["X-Tandem-Group"], r.Header["X-Tandem-Replace"]); got != "[1m] [3] [a%20b] [true]" {
 				t.Errorf("the request has %s", got)
 			}
 			w.WriteHeader(tt.status)

@@ -47,9 +47,6 @@ func roundDurations(o *runopt.Options) {
 
 // addPlan adds the options of [job.Spec.Plan] to r.
 func (r *request) addPlan(spec *job.Spec) {
-	if spec.Plan().HasExtras() {
-		r.query.Set(api.ParamExtras, "true")
-	}
 	for _, name := range runopt.PlanNames {
 		if text := spec.Text(name); text != "" {
 			r.header.Set(api.HeaderOf(name), text)

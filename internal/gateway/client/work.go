@@ -124,7 +124,6 @@ func (c *Client) queued(actor string, spec job.Spec) request {
 
 // addOrder adds the priority, the group and the limit of spec to r.
 func (r *request) addOrder(spec *job.Spec) {
-	r.query.Set(api.ParamOrdered, "true")
 	r.header.Set("X-Tandem-Priority", strconv.Itoa(spec.Priority))
 	r.header.Set("X-Tandem-Replace", strconv.FormatBool(spec.Replace))
 	r.header.Set("X-Tandem-At-Once", strconv.Itoa(spec.AtOnce))
@@ -143,9 +142,6 @@ func (c *Client) work(actor string, spec job.Spec) request {
 		r.path = "/v1/exec/" + segment(actor)
 		r.query = url.Values{"endpoint": {spec.Endpoint}}
 	}
-	// A gateway before 0.5.0 would ignore the headers that it does not know, and run something other than what was asked
-	// for. This parameter has no effect, except that such a gateway refuses the request.
-	r.query.Set(api.ParamBackground, "true")
 	set := func(name, text string) {
 		if text != "" {
 			r.header.Set(name, text)
