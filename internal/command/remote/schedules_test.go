@@ -31,15 +31,12 @@ func TestSchedules_sendsTheArgumentAsItWasTyped(t *testing.T) {
 	}
 }
 
-func TestSchedules_goesOnWithAGatewayThatHasNoPages(t *testing.T) {
+func TestSchedules_listsAllPages(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body := `{"schedules": [{"owner": "ann", "name": "a"}, {"owner": "ann", "name": "b"}]}`
-		if query := r.URL.Query(); query.Has("after") {
-			w.WriteHeader(http.StatusUnprocessableEntity)
-			body = `{"status": 422, "code": "invalid"}`
-		} else if query.Has("limit") {
-			body = `{"schedules": [{"owner": "ann", "name": "a"}], "next": "ann/a"}`
+		body := `{"schedules": [{"owner": "ann", "name": "a"}], "next": "ann/a"}`
+		if r.URL.Query().Get("after") == "ann/a" {
+			body = `{"schedules": [{"owner": "ann", "name": "b"}]}`
 		}
 		_, _ = w.Write([]byte(body))
 	}))

@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -36,21 +33,11 @@ func (s Schedules) List(ctx context.Context, owner string) ([]queue.ScheduleStat
 	}
 }
 
-// Page returns one page of a list. Of q.Only, it applies Name and Actor. A gateway of release 0.5.0 has no pages, so its
-// answer may exceed q.Limit.
+// Page returns one page of a list. Of q.Only, it applies Name and Actor.
 func (s Schedules) Page(ctx context.Context, q schedules.Query) (page gateway.Schedules, err error) {
 	r := request{method: http.MethodGet, path: pathSchedules}
 	r.query = withoutEmpty("by", q.Owner, "name", q.Only.Name, "actor", q.Only.Actor, "after", q.After, "limit", strconv.Itoa(q.Limit))
 	err = s.Client.call(ctx, r, &page)
-	if p, ok := errors.AsType[*web.Problem](err); !ok || p.Status != http.StatusUnprocessableEntity {
-		return page, err
-	}
-	r.query = withoutEmpty("by", q.Owner)
-	err = s.Client.call(ctx, r, &page)
-	page.Schedules = slices.DeleteFunc(page.Schedules, func(one queue.ScheduleState) bool {
-		isEarlier := slices.Compare([]string{one.Owner, one.Name}, strings.SplitN(q.After, "/", 2)) <= 0
-		return isEarlier || !q.Only.SelectsNames(one.Name, one.Actor)
-	})
 	return page, err
 }
 
