@@ -20,7 +20,7 @@ type Queues struct {
 
 func (g *Gateway) registerQueues(routes huma.API) {
 	op := operation("list-queues", http.MethodGet, "/v1/queues", "Count the queued runs of each name", 403, 501, 503)
-	op.Description = "The status is 503 if no registrar serves the queue now, and 501 if one is of an earlier release."
+	op.Description = "The status is 503 if no registrar serves the queue now, and 501 if the registrars keep no queue that this gateway can use."
 	huma.Register(routes, op, g.listQueues)
 }
 

@@ -16,8 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// The names of the query parameters [Headers.Run] and [Headers.Fresh]. Earlier gateways refuse them, but would ignore
-// a header.
+// The names of the query parameters [Headers.Run] and [Headers.Fresh].
 const (
 	ParamRun   = "run"
 	ParamFresh = "fresh"

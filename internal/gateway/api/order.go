@@ -19,7 +19,7 @@ type OrderHeaders struct {
 	Group    string `header:"X-Tandem-Group" doc:"Up to 255 bytes of UTF-8, percent-encoded. Of the runs of one owner with this text, one works at a time. It implies X-Tandem-Queue."`
 	Replace  string `header:"X-Tandem-Replace" doc:"true cancels the older runs of the group. This run begins when their processes are gone."`
 	AtOnce   string `header:"X-Tandem-At-Once" doc:"How many runs of the batch may work at once; 0 sets no limit. It implies X-Tandem-Queue."`
-	Ordered  bool   `query:"ordered" doc:"It changes nothing here. Gateways of earlier releases ignore the headers for a priority, a group and a limit, but refuse a request with this parameter."`
+	Ordered  bool   `query:"ordered" doc:"It changes nothing. Clients of earlier releases send it."`
 }
 
 // needsQueue reports whether a header is there that only a queued run can have.

@@ -41,8 +41,8 @@ type PlanHeaders struct {
 	AfterTree  string `header:"X-Tandem-After-Tree" doc:"In place of X-Tandem-After: the whole id of a run, whose descendants count, too."`
 	AfterAny   string `header:"X-Tandem-After-Any" doc:"With true, the run begins after any end of the work for which it waits."`
 	ID         string `header:"X-Tandem-Run" doc:"The id that the run is to have: any UUID. While the history has that run, the same request starts nothing more and gets it. It implies X-Tandem-Queue."`
-	Background bool   `query:"background" doc:"It changes nothing here. Gateways up to release 0.4 ignore the headers for retries, times, unique runs, after and the id, but refuse a request with this parameter."`
-	Extras     bool   `query:"extras" doc:"It changes nothing here. Gateways of release 0.5 ignore the headers that are newer, but refuse a request with this parameter."`
+	Background bool   `query:"background" doc:"It changes nothing. Clients of earlier releases send it."`
+	Extras     bool   `query:"extras" doc:"It changes nothing. Clients of earlier releases send it."`
 
 	UniqueWhile string `header:"X-Tandem-Unique-While" doc:"With waiting, X-Tandem-Unique does not give a run that works: one more is queued, and begins after that run. The default is open."`
 }

@@ -30,10 +30,10 @@ type Headers struct {
 	Label      string `header:"X-Tandem-Label" doc:"A text by which to find the run: up to 255 bytes of UTF-8, percent-encoded."`
 	Batch      string `header:"X-Tandem-Batch" doc:"A UUID that the client chooses. Runs that share it can be listed and canceled together."`
 	Repeats    string `header:"X-Tandem-Repeats" doc:"The whole id of an earlier run of the same batch and owner, whose job this run does again. tandem wait then ignores a failure of that run."`
-	Run        string `query:"run" doc:"The id that the run is to have: a UUID of version 7 from the last hour. Other versions count as X-Tandem-Run. The same request with the same id starts nothing more and gets that run, so it can be repeated after any failure. Gateways up to release 0.4 refuse the parameter."`
+	Run        string `query:"run" doc:"The id that the run is to have: a UUID of version 7 from the last hour. Other versions count as X-Tandem-Run. The same request with the same id starts nothing more and gets that run, so it can be repeated after any failure."`
 	Fresh      bool   `query:"fresh" doc:"The id in run was made just now, and has never been sent. Runs are ordered by their ids, so the gateway refuses it if its clock differs by more than two seconds."`
-	LostAfter  string `query:"lost_after" doc:"The lease of the run: from 10s to 6d, or never. If no registrar confirms its node for so long, its job is killed, and then the run is lost. The default is that of its function or machine, or else 15m if the run is in a group, retried when lost, or queued for an entity. Gateways up to release 0.4 refuse the parameter."`
-	Call       bool   `query:"call" doc:"The work waits in the queue as a run, but ends with its client and its parent, like any call. The answer is the stream of that run. Gateways up to release 0.4 refuse the parameter."`
+	LostAfter  string `query:"lost_after" doc:"The lease of the run: from 10s to 6d, or never. If no registrar confirms its node for so long, its job is killed, and then the run is lost. The default is that of its function or machine, or else 15m if the run is in a group, retried when lost, or queued for an entity."`
+	Call       bool   `query:"call" doc:"The work waits in the queue as a run, but ends with its client and its parent, like any call. The answer is the stream of that run."`
 	OrderHeaders
 	PlanHeaders
 }
@@ -137,8 +137,7 @@ func (h *Headers) queueMode(all http.Header) (m Mode, err error) {
 	return m, nil
 }
 
-// ParamLostAfter is the name of the query parameter [Headers.LostAfter]. It is no header, because gateways of release 0.4
-// would ignore that.
+// ParamLostAfter is the name of the query parameter [Headers.LostAfter].
 const ParamLostAfter = "lost_after"
 
 // parseLostAfter sets the lease that h asks for. It refuses a lease for work that is no run.

@@ -110,7 +110,7 @@ func Remote(n *cluster.Node, request identity.ActorID) Work {
 		switch {
 		case p.Refused(err, cluster.ErrNotFound):
 			return web.Problemf(http.StatusNotFound, "context-not-found", "%v has the job %v, but takes no input for it from other gateways", request.Node, request.UUID).
-				WithHint("that node is of an earlier release, or the id is that of a run; send to that node, or to /v1/runs/ID/messages")
+				WithHint("if the id is that of a run, send to /v1/runs/ID/messages; otherwise send to that node")
 		case err != nil || len(refusal) == 0:
 			return err
 		}
