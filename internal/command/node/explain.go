@@ -197,7 +197,7 @@ func explainInCluster(ctx context.Context, to remote.Cluster, t topic, timeout t
 		return x, err
 	}
 	x = explained{Head: httpapi.Head{API: cli.API}, Explanation: found.Explanation, Details: found.Details}
-	if !found.Detailed { // The gateway is of release 0.5.0, or the history was too slow for it.
+	if !found.Detailed { // The history was too slow for the gateway.
 		call := func(ctx context.Context, id string) (*journal.Run, *runs.Failure) {
 			return remote.FailureOfCall(ctx, to, id)
 		}
@@ -224,7 +224,7 @@ func (a *asker) explain(ctx context.Context, t topic) (x explained, err error) {
 		return x, failure(err)
 	}
 	x = explained{Head: found.Head, Explanation: found.Explanation, Details: found.Details}
-	if !found.Detailed { // The registrar is of release 0.5.0, or the history was too slow for it.
+	if !found.Detailed { // The history was too slow for the registrar.
 		x.Details = lookup.Records{Run: c.Run, Call: c.Call, List: listAt(c)}.Details(ctx, &x.Explanation)
 	}
 	x.setLink(c.Links())

@@ -40,8 +40,8 @@ STATE also says if a machine is "cordoned" or "ephemeral". With "unconfirmed", o
 nodes does not obey the last cordon or uncordon yet. A "clone" has joined with a copy of
 another machine's key and no token, and depends on that machine.
 
-KEY is "own" for a machine that can be removed. Nodes of release 0.4, and those that have
-not joined with a token, have the "shared" key, and are listed only while they run.`,
+KEY is "own" for a machine that can be removed. Nodes that have not joined with a token
+have the "shared" key, and are listed only while they run.`,
 		Args: cli.Args(),
 	}
 	a := addAsker(cmd, defaultTimeout)

@@ -123,7 +123,7 @@ func (r *machineRemoval) choose(ctx context.Context, names []string) (chosen []m
 		case m.Key == machines.ServerKey:
 			return nil, cli.Errorf(cli.Usage, "stop it, and then use: tandem servers remove NAME", "nothing was removed: %s is a server", m.Name)
 		case m.Key == machines.SharedKey:
-			return nil, cli.Errorf(cli.Failed, "if it has joined with release 0.4, update it first; or "+hintSharedKey, "nothing was removed: %s has the key that nodes share", m.Name)
+			return nil, cli.Errorf(cli.Failed, hintSharedKey, "nothing was removed: %s has the key that nodes share", m.Name)
 		default:
 			chosen = append(chosen, m)
 		}

@@ -33,7 +33,7 @@ func CheckQueueFlag(cfg *daemon.Config) error {
 	return nil
 }
 
-// A queueState is what a registrar says about the queue. It is zero if a registrar is of an earlier release.
+// A queueState is what a registrar says about the queue. It is zero if the registrars keep no queue.
 type queueState struct {
 	Queue      *queue.Status `json:"queue,omitempty"`
 	QueueError string        `json:"queue_error,omitempty"` // Why Queue is unknown.

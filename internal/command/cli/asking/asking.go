@@ -89,7 +89,7 @@ func ExplainServer(err error) error {
 	case e.Type == "urn:tandem:has-clones":
 		return cli.Errorf(cli.Failed, "if you know them all, add --clones keep; if the key may be stolen, add --clones remove", "%w", e)
 	case e.Status == http.StatusNotFound && e.Type != "urn:tandem:not-found":
-		return cli.Errorf(cli.Failed, "a server of release 0.4 cannot do this; update it", "%w", e)
+		return cli.Errorf(cli.Failed, "give --registrar or $REGISTRAR_ADDR the address of a server alone, without a path", "%w", e)
 	case e.Status == http.StatusUnprocessableEntity:
 		return cli.Errorf(cli.Usage, "", "%w", e)
 	}
