@@ -90,7 +90,6 @@ type Client struct {
 	unsent         unsent      // operations that were written but not sent
 	acks           ackTracker  // how much of the log each registrar has
 	pacer          *pacer      // which registrar gets the next heartbeat
-	limit          actorLimit  // how many actors the registrars take
 	waiters        []*waiter   // calls that wait for acknowledgments, sorted by seq
 	abandoned      int         // number of waiters that have given up
 	ackTimer       ackTimer    // when requestAck sends the head

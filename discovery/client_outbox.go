@@ -98,13 +98,16 @@ func (c *Client) enqueueLog() {
 	}
 }
 
+// largeLog is the number of actors above which a snapshot bypasses the outbox.
+const largeLog = 256 << 10
+
 // enqueueSnapshot queues the whole log for subject, unless a large snapshot already waits for it: a registrar repeats
 // its pull until the first part arrives. c.mu must be held.
 func (c *Client) enqueueSnapshot(subject string) {
 	if slices.Contains(c.snapshotsFor, subject) {
 		return
 	}
-	if len(c.log.Entries) > oldMaxEntries { // Earlier registrars drop most operations that overtake a snapshot.
+	if len(c.log.Entries) > largeLog {
 		c.streamSnapshot(subject)
 		return
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 func TestUnsent_isSentInBatches(t *testing.T) {
@@ -128,14 +127,8 @@ func TestClient_A23_registersWhileItDrainsAsBefore(t *testing.T) {
 		if err := n.Register(w.Context(), eve, nil); !errors.Is(err, fault.ErrMisuse) {
 			w.Errorf("Register under another name = %v, want %v", err, fault.ErrMisuse)
 		}
-		if got := n.Client.Internal(door.Key{}).MaxActors(); got != maxEntries {
-			w.Errorf("the limit is %d, want %d", got, maxEntries)
-		}
-		n.mu.Lock()
-		n.limit.record(time.Now(), false)
-		n.mu.Unlock()
 		n.lookups.mu.Lock()
-		for at := n.lookups.view.ownByID[bob.UUID]; len(n.lookups.view.ownByID) < oldMaxEntries; {
+		for at := n.lookups.view.ownByID[bob.UUID]; len(n.lookups.view.ownByID) < maxEntries; {
 			var id identity.UUID
 			binary.BigEndian.PutUint32(id[:], uint32(len(n.lookups.view.ownByID)))
 			n.lookups.view.ownByID[id] = at // Only the number of actors matters.

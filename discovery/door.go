@@ -50,14 +50,6 @@ func (d clientDoor) Incarnation() uint64 {
 	return uint64(d.client.head.Inc)
 }
 
-// MaxActors returns how many actors the node may register. The limit is lower until a registrar has answered, and while
-// one of an earlier release does.
-func (d clientDoor) MaxActors() int {
-	d.client.mu.Lock()
-	defer d.client.mu.Unlock()
-	return d.client.limit.get()
-}
-
 // Internal is the door for the other packages of Tandem. Programs cannot call it.
 func (r *Registrar) Internal(door.Key) registrarDoor { return registrarDoor{r} }
 

@@ -15,8 +15,6 @@ const (
 	// maxEntries limits the actors of one instance.
 	// Limit (cluster): Actors on a node: {}, each with {maxEndpoints} endpoints. Further ones are not registered.
 	maxEntries = 1 << 20
-	// oldMaxEntries is that limit at registrars that do not set TakesMore.
-	oldMaxEntries = 256 << 10
 	// maxAckers is the most registrars whose acknowledgments a client waits for.
 	maxAckers = 16
 )

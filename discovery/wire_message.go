@@ -112,7 +112,7 @@ type message struct {
 	// Others are further instances to which a kindNode message applies. Only nodes that send a Pace read it.
 	Others []identity.UUID `cbor:"21,keyasint,omitempty"`
 
-	TakesMore bool `cbor:"30,keyasint,omitempty"` // in kindAck: a log may have more than oldMaxEntries actors
+	TakesMore bool `cbor:"30,keyasint,omitempty"` // in kindAck: always set, or nodes of 0.6.0 register fewer actors
 }
 
 // A tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).

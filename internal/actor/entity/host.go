@@ -16,7 +16,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/actor/mailbox"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
@@ -25,9 +24,6 @@ import (
 //
 // Limit (go): Entities on a node: {}. Further ones start on other nodes, or their calls wait.
 const maxEntities = 1_000_000
-
-// oldMaxEntities takes the place of maxEntities beside a registrar of release 0.5.0.
-const oldMaxEntities = 250_000
 
 // isCordoned ends the reason of a cordoned host. Routers of release 0.5.0 would not ask another host after a new verdict.
 const isCordoned = " is cordoned"
@@ -206,7 +202,7 @@ func (h *Host) add(k *hosted, r *Route, wants []string, isNeeded bool) (_ *entit
 		return nil, false, fmt.Errorf("node %v drains", h.node.ID)
 	case h.node.IsCordoned.Load() && !isNeeded:
 		return nil, false, fmt.Errorf("the machine of node %v"+isCordoned, h.node.ID)
-	case h.isFull():
+	case len(h.entities) >= maxEntities:
 		return nil, false, fmt.Errorf("node %v has %d entities", h.node.ID, len(h.entities))
 	}
 	e := &entity{kind: k, key: r.Key, actor: h.node.NewActor(r.Name, k.Name)}
@@ -219,14 +215,6 @@ func (h *Host) add(k *hosted, r *Route, wants []string, isNeeded bool) (_ *entit
 	k.count++
 	h.alive.Add(1)
 	return e, true, nil
-}
-
-// isFull reports whether the node has as many entities as it may. h.mu is held.
-func (h *Host) isFull() bool {
-	if len(h.entities) < oldMaxEntities {
-		return false
-	}
-	return len(h.entities) >= maxEntities || h.node.Registry.Internal(door.Key{}).MaxActors() < maxEntities
 }
 
 // refusesStarts reports whether the node starts no entity. While it drains, it starts only those that its work needs.
