@@ -124,8 +124,7 @@ func (c *Client) handleName(name string, data []byte) {
 	for _, e := range c.others(name, m.Found) {
 		l.view.applyChange(change{e, m.Has})
 	}
-	// Registrars of earlier releases do not say what has changed. An answer that is on its way may lack the change.
-	if len(m.Found) == 0 || l.flights[name] != nil {
+	if l.flights[name] != nil { // An answer that is on its way may lack the change.
 		l.view.invalidate(name)
 	}
 }

@@ -41,30 +41,6 @@ func (b *meteredBus) Subscribe(subject, queue string, handle func(subject, reply
 	})
 }
 
-// An earlierBus makes its registrar behave as those of earlier releases do: it knows no Diff, and does not say how a
-// name has changed.
-type earlierBus struct{ *meteredBus }
-
-func (b earlierBus) Publish(subject, reply string, data []byte) error {
-	if m, err := decodeMessage(data); err == nil && m.Kind == kindName {
-		data = (&message{Kind: kindName, Name: m.Name}).Encode()
-	}
-	return b.MemoryBus.Publish(subject, reply, data)
-}
-
-func (b earlierBus) Subscribe(subject, queue string, handle func(subject, reply string, data []byte)) (func(), error) {
-	if strings.HasSuffix(subject, ".api.diff") {
-		return func() {}, nil
-	}
-	return b.MemoryBus.Subscribe(subject, queue, func(subject, reply string, data []byte) {
-		if m, err := decodeMessage(data); err == nil && m.Diff != nil {
-			m.Diff = nil
-			data = m.Encode()
-		}
-		handle(subject, reply, data)
-	})
-}
-
 // A crowd is a name with more actors than fit into two answers, and a client that uses the name.
 type crowd struct {
 	*world
@@ -74,19 +50,15 @@ type crowd struct {
 	bus    *meteredBus // Of the caller.
 }
 
-// newCrowd starts the given numbers of registrars of this release and of an earlier one.
-func newCrowd(w *world, current, earlier int) *crowd {
+// newCrowd starts that many registrars.
+func newCrowd(w *world, registrars int) *crowd {
 	size, maxPayload := 5000, 1<<20
-	if testing.Short() || earlier > 0 {
+	if testing.Short() {
 		size, maxPayload = 625, 64<<10
 	}
 	attach := func() *meteredBus { return &meteredBus{MemoryBus: w.attach().MemoryBus, maxPayload: maxPayload} }
-	for i := range current + earlier {
-		cfg := RegistrarConfig{Bus: attach(), Fresh: true}
-		if i >= current {
-			cfg.Bus = earlierBus{attach()}
-		}
-		r, err := NewRegistrar(w.Context(), cfg)
+	for range registrars {
+		r, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: attach(), Fresh: true})
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -136,7 +108,7 @@ func (c *crowd) wantAll(when string, maxFetched int) {
 
 func TestQueryAll_learnsAllActorsOnceAndThenOnlyChanges(t *testing.T) {
 	inBubble(t, func(w *world) {
-		c := newCrowd(w, 2, 0)
+		c := newCrowd(w, 2)
 		synctest.Wait() // A notification that crossed the first query would cause another.
 		c.wantAll("at first", len(c.actors))
 		synctest.Wait()
@@ -157,35 +129,10 @@ func TestQueryAll_learnsAllActorsOnceAndThenOnlyChanges(t *testing.T) {
 	})
 }
 
-func TestQueryAll_oneCurrentRegistrarSendsAllActors(t *testing.T) {
-	inBubble(t, func(w *world) {
-		c := newCrowd(w, 1, 2)
-		for range 6 { // The registrars take turns.
-			c.caller.unsubscribeFrom(c.caller.lookups.forgetAll()...)
-			c.wantAll("at first", 2*len(c.actors))
-		}
-		c.replaceOne()
-		c.wantAll("after a change", len(c.actors)/10)
-	})
-}
-
-func TestQueryAll_earlierRegistrarsSendTheNewestActors(t *testing.T) {
-	inBubble(t, func(w *world) {
-		c := newCrowd(w, 0, 1)
-		for range 2 {
-			got := c.known()
-			if len(got) < len(c.actors)/3 || !slices.Equal(got, c.actors[len(c.actors)-len(got):]) {
-				w.Fatalf("the caller knows %d actors, want the newest that fit into an answer", len(got))
-			}
-			c.replaceOne()
-		}
-	})
-}
-
 // Changes that cross the answers of a query are not lost.
 func TestQueryAll_convergesWhileActorsChange(t *testing.T) {
 	inBubble(t, func(w *world) {
-		c := newCrowd(w, 2, 0)
+		c := newCrowd(w, 2)
 		c.broker.SetFaults(faultDelay(3 * time.Millisecond))
 		var asking sync.WaitGroup
 		asking.Go(func() {

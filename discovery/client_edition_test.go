@@ -9,7 +9,7 @@ import (
 
 func TestQueryChanged_listsActorsOnlyAfterAChange(t *testing.T) {
 	inBubble(t, func(w *world) {
-		c := newCrowd(w, 1, 0)
+		c := newCrowd(w, 1)
 		var known uint64
 		wants := func(when string, actors int) {
 			w.Helper()

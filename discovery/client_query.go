@@ -4,12 +4,7 @@ import (
 	"context"
 	"fmt"
 	"time"
-
-	"github.com/tandem-actors/tandem/identity"
 )
-
-// manyActors is the number of known actors from which a query prefers registrars that send only differences.
-const manyActors = 256
 
 // query asks a registrar for the actors with that name on other nodes. known are those in the cache. state is the
 // State of the answer; if it is not zero, there may be more actors.
@@ -18,7 +13,7 @@ func (c *Client) query(ctx context.Context, name string, known []Entry, p queryT
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(c.done, func() { stop(context.Cause(c.done)) })()
-	answer, err := c.firstAnswer(ctx, name, known, p)
+	answer, err := c.askRegistrar(ctx, c.newQuery(name, known, 0), p)
 	switch {
 	case isPeerFailure(ctx, err):
 		return nil, 0, fmt.Errorf("no registrar answered %s: %w", c.inRealm(), err)
@@ -36,8 +31,7 @@ func (c *Client) query(ctx context.Context, name string, known []Entry, p queryT
 	return others, state, nil
 }
 
-// Expects reports whether an actor with that name has just gone with its node (rule 20). Registrars of
-// earlier releases expect no name.
+// Expects reports whether an actor with that name has just gone with its node (rule 20).
 func (c *Client) Expects(ctx context.Context, name string) (bool, error) {
 	if err := c.checkLookup(name); err != nil {
 		return false, err
@@ -49,40 +43,21 @@ func (c *Client) Expects(ctx context.Context, name string) (bool, error) {
 	return answer.Has, nil
 }
 
-// firstAnswer sends the first request of a query.
-func (c *Client) firstAnswer(ctx context.Context, name string, known []Entry, p queryTimeout) (*message, error) {
-	q := c.newQuery(name, known, 0)
-	if len(known) >= manyActors {
-		if answer, err := c.requester.Request(ctx, c.subjects.Diff(), q, p.wait, 1); err == nil {
-			return answer, nil
-		}
-	}
-	return c.askRegistrar(ctx, q, p)
-}
-
 // readAll applies the first answer of a query to known, and fetches the actors that did not fit into it (rule 17).
 func (c *Client) readAll(ctx context.Context, name string, known []Entry, answer *message, p queryTimeout) (_ []Entry, state uint8) {
-	for from, isFirst := uint8(0), true; ; isFirst = false {
+	for from := uint8(0); ; {
 		found := c.others(name, answer.Found)
-		state = max(state, answer.State)
-		switch {
-		case answer.Diff != nil:
-			known = distinct(append(answer.Diff.Unchanged(known), found...))
-			if answer.Diff.From <= from {
-				return known, state
-			}
-			from = answer.Diff.From
-		// A registrar of an earlier release has sent only the newest actors. Another may send the rest.
-		case isFirst && state != answerDoubtful && c.isFull(name, answer.Found):
-			known = distinct(found)
-		default:
+		if answer.Diff == nil { // No live actor has the name.
 			return distinct(found), answer.State
 		}
-		var err error
-		switch answer, err = c.requester.Request(ctx, c.subjects.Diff(), c.newQuery(name, known, from), p.wait, p.tries); {
-		case isRefused(err) && from == 0: // All registrars are of earlier releases.
+		state = max(state, answer.State)
+		known = distinct(append(answer.Diff.Unchanged(known), found...))
+		if answer.Diff.From <= from {
 			return known, state
-		case err != nil:
+		}
+		from = answer.Diff.From
+		var err error
+		if answer, err = c.requester.Request(ctx, c.subjects.Diff(), c.newQuery(name, known, from), p.wait, p.tries); err != nil {
 			return known, answerPartial
 		}
 	}
@@ -92,15 +67,6 @@ func (c *Client) readAll(ctx context.Context, name string, known []Entry, answer
 // reads doubtful answers.
 func (c *Client) newQuery(name string, known []Entry, from uint8) *message {
 	return &message{Kind: kindQuery, Name: name, Has: true, Node: c.cfg.Node.UUID, Diff: newDiff(known, from)}
-}
-
-// isFull reports whether an answer with these actors may have had no room for another.
-func (c *Client) isFull(name string, found []foundActor) bool {
-	size := answerSize(name, "") + identity.MaxName
-	for _, f := range found {
-		size += answerSize(name, f.Actor.Node.Name)
-	}
-	return size > payloadLimit(maxAnswer, c.cfg.Bus)
 }
 
 // others returns the actors of found that are on other nodes, because this node knows its own better. It accepts only
@@ -115,7 +81,7 @@ func (c *Client) others(name string, found []foundActor) (others []Entry) {
 	return others
 }
 
-// askRegistrar sends q to a registrar of any release. If this node has just reconnected, the broker's registrar may
+// askRegistrar sends q to a registrar. If this node has just reconnected, the broker's registrar may
 // have restarted with the broker and not be subscribed yet. askRegistrar then repeats a refused request for up to
 // reconnectWait. It needs that limit because a bus keeps reporting the error of a denied subscription.
 func (c *Client) askRegistrar(ctx context.Context, q *message, p queryTimeout) (*message, error) {

@@ -81,7 +81,6 @@
 //  17. Changes. Registrars send each actor that comes or goes to the nodes that use its name. Every 10
 //     seconds, and whenever it may have missed a change, a node sends hashes of the actors that it knows.
 //     The registrar answers with the groups of actors whose hashes differ, in several answers if necessary.
-//     Registrars of earlier releases only say that a name has changed, and send its newest actors.
 //  18. Guests. Every member of the ring handles every join, so registrars admit nodes only while the ring has
 //     fewer than 32 members. A further node is a guest: it does not gossip, and its heartbeats carry the
 //     address at which it answers pings. In a probe, a guest's answer counts like that of a member.

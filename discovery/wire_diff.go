@@ -16,12 +16,12 @@ const (
 )
 
 // answerSize returns how much of maxAnswer an actor takes. 96 is a generous estimate of the fixed part of an encoded
-// [foundActor]. Earlier releases count in the same way.
+// [foundActor].
 func answerSize(actor, node string) int { return 96 + len(actor) + len(node) }
 
 // A diff lets a node fetch only those actors of a name that it lacks, in as many answers as they need (rule 17). Both
 // sides divide the actors into buckets. The query has the hash of each bucket, and the answer has the actors of the
-// buckets whose hash differs. Registrars of earlier releases ignore a diff, and their answers have none.
+// buckets whose hash differs.
 type diff struct {
 	// Sums is set in a query. It leaves out empty buckets.
 	Sums []bucketSum `cbor:"1,keyasint,omitempty"`
