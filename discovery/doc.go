@@ -84,7 +84,6 @@
 //  18. Guests. Every member of the ring handles every join, so registrars admit nodes only while the ring has
 //     fewer than 32 members. A further node is a guest: it does not gossip, and its heartbeats carry the
 //     address at which it answers pings. In a probe, a guest's answer counts like that of a member.
-//     While a registrar of an earlier release is in the ring, all nodes are admitted.
 //  19. Large clusters. Registrars tell all nodes when an instance is suspect, back or gone. From 128 instances
 //     on, that would add load just when a busy cluster makes nodes late. So only the nodes that use its names
 //     learn that an instance with few actors is suspect or back, and none learns that an instance has left

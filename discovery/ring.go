@@ -66,7 +66,7 @@ type RingMember struct {
 type ringMeta struct {
 	Name string `json:"n"`
 	Role Role   `json:"r"`
-	// KnowsGuests is not set by earlier releases, whose registrars ping only members.
+	// KnowsGuests is always set, or registrars of 0.6.0 would admit every node.
 	KnowsGuests bool `json:"g,omitempty"`
 }
 
@@ -139,7 +139,7 @@ func (r *Ring) Addr() string { return r.group.addr() }
 func (r *Ring) Members() []RingMember {
 	members := []RingMember{}
 	for _, p := range r.group.members() {
-		if m, _, ok := p.member(); ok {
+		if m, ok := p.member(); ok {
 			members = append(members, m)
 		}
 	}
@@ -150,13 +150,13 @@ func (r *Ring) Members() []RingMember {
 }
 
 // member decodes p's metadata. ok is false if p is not a Tandem process.
-func (p peer) member() (m RingMember, knowsGuests, ok bool) {
+func (p peer) member() (m RingMember, ok bool) {
 	id, err := uuid.Parse(p.name)
 	var meta ringMeta
 	if err != nil || json.Unmarshal([]byte(p.meta), &meta) != nil {
-		return m, false, false
+		return m, false
 	}
-	return RingMember{id, meta.Name, meta.Role, p.addr}, meta.KnowsGuests, true
+	return RingMember{id, meta.Name, meta.Role, p.addr}, true
 }
 
 // Ping reports whether the process with that uuid answers over the ring. It waits for 200

@@ -25,21 +25,16 @@ type admissions struct {
 	joining map[identity.UUID]time.Time // when each node was admitted that is no member yet
 }
 
-// Admit reports whether the node should join the ring, and if so, reserves room for it. While a registrar of an earlier
-// release is a member, it admits every node, because that registrar could evict a guest that still answers pings.
+// Admit reports whether the node should join the ring, and if so, reserves room for it.
 func (a *admissions) Admit(now time.Time, node identity.UUID) bool {
 	maps.DeleteFunc(a.joining, func(id identity.UUID, since time.Time) bool { return id == node || now.Sub(since) >= joinTime })
 	members, registrars := a.Ring.group.members(), 0
 	for _, p := range members {
-		m, knowsGuests, _ := p.member()
+		m, _ := p.member()
 		delete(a.joining, m.ID)
-		if m.Role != RoleRegistrar {
-			continue
+		if m.Role == RoleRegistrar {
+			registrars++
 		}
-		if !knowsGuests {
-			return true
-		}
-		registrars++
 	}
 	// When many nodes start at once, each registrar admits its share of them.
 	if a.IsLarge || len(members)+max(registrars, 1)*len(a.joining) >= maxMembers {

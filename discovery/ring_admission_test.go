@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -34,12 +32,6 @@ func TestAdmissions_eachRegistrarReservesItsShareForAWhile(t *testing.T) {
 		a.IsLarge = true
 		if a.Admit(time.Now().Add(joinTime), identity.New()) {
 			t.Error("the ring of a large cluster admits a node")
-		}
-		a.Ring.group.NotifyJoin(&memberlist.Node{Name: identity.New().String(), Meta: []byte(`{"n":"earlier","r":"registrar"}`)})
-		for range maxMembers {
-			if !a.Admit(time.Now(), identity.New()) {
-				t.Fatal("a node is a guest, although a registrar of an earlier release would not ping it")
-			}
 		}
 	})
 }

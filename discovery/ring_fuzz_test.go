@@ -14,11 +14,11 @@ func FuzzRingMeta_changesNeitherIDNorAddress(f *testing.F) {
 	f.Add(`{"n":"a","r":"node","addr":"b.example:1"}`)
 	f.Fuzz(func(t *testing.T, meta string) {
 		p := peer{name: id.String(), addr: "a.example:1", meta: meta}
-		if m, _, ok := p.member(); ok && (m.ID != id || m.Addr != p.addr || !json.Valid([]byte(meta))) {
+		if m, ok := p.member(); ok && (m.ID != id || m.Addr != p.addr || !json.Valid([]byte(meta))) {
 			t.Errorf("got the member %+v", m)
 		}
 		p.name = "stranger"
-		if m, _, ok := p.member(); ok {
+		if m, ok := p.member(); ok {
 			t.Errorf("a process without a uuid is the member %+v", m)
 		}
 	})
