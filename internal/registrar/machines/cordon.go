@@ -61,8 +61,6 @@ func (t *Tracker) SetCordon(ctx context.Context, id string, c enroll.Cordon) (re
 	defer stop()
 	if err := state.Tell(telling); err != nil {
 		result.Untold = err.Error()
-	} else if name := t.outdatedServer(); name != "" && c.IsOn {
-		result.Untold = name + " is of a release that does not keep cordons"
 	}
 	result.Machine = t.awaitConfirmed(ctx, &m)
 	return result, nil
@@ -78,21 +76,6 @@ func (t *Tracker) awaitConfirmed(ctx context.Context, m *enroll.Machine) Machine
 			return all[0]
 		}
 	}
-}
-
-// outdatedServer returns the name of a server that knows no cordons, or "".
-func (t *Tracker) outdatedServer() string {
-	live := t.liveNodes()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, s := range t.cfg.Service.Recent().Others("") {
-		for id, d := range t.descriptions {
-			if d.Cordon == nil && live[id].Node.Name == s.Node() {
-				return s.Name
-			}
-		}
-	}
-	return ""
 }
 
 // addPolicy completes the description of a machine. The caller holds t.mu.

@@ -47,7 +47,7 @@ type Machine struct {
 	Vanished    bool              `json:"vanished,omitempty" doc:"Whether it is absent without having stopped in order. An ephemeral machine never is."`
 	RemoveAfter string            `json:"remove_after,omitempty" doc:"How long an ephemeral machine may be gone, like 10m. Other machines have none."`
 	Cordon      *Cordon           `json:"cordon,omitempty" doc:"It is present while the machine is closed to new work."`
-	Unconfirmed []identity.NodeID `json:"unconfirmed,omitempty" doc:"Its nodes that have not confirmed the last cordon or uncordon. Programs of your own and nodes of release 0.5.0 go on taking work."`
+	Unconfirmed []identity.NodeID `json:"unconfirmed,omitempty" doc:"Its nodes that have not confirmed the last cordon or uncordon. Programs of your own go on taking work."`
 }
 
 // IsPresent reports whether the machine has a node that answers.

@@ -193,7 +193,7 @@ func (t *Tracker) observe(id identity.UUID, n *discovery.NodeRecord, now time.Ti
 	s.Description = d.Description
 	s.Cordon = nil // The ledger has it, so the record need not.
 	s.Boot = ""    // It matters only while the node runs.
-	// Nodes of release 0.4 and users' own programs send no description.
+	// Users' own programs send no description.
 	if !isDescribed && n.Actors > 0 {
 		for _, r := range t.cfg.Registry.List(discovery.Query{Node: id.String(), NoEntities: true}) {
 			// maxNodes also bounds this list. Names with a colon belong to internal actors or to those started on
