@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
@@ -150,9 +151,6 @@ func (s *Service) DecideClones(id, choice, by string) (names []string, err error
 	return names, nil
 }
 
-// ErrNoClones says that a server gives a clone no key without a token.
-var ErrNoClones = errors.New("the server is of an earlier release, so a clone needs a join token")
-
 // ReplaceCopiedKey exchanges the key, which is that of another machine, for the one that a proposes. It shows token, or
 // without one the key. The server at addrs, which may be nil, is asked first. No other process may change the keys meanwhile.
 func (m *Member) ReplaceCopiedKey(ctx context.Context, addrs []string, token string, a Applicant) error {
@@ -180,7 +178,7 @@ func (m *Member) ReplaceCopiedKey(ctx context.Context, addrs []string, token str
 		}
 	}
 	if g.NodeKey == "" {
-		return ErrNoClones
+		return release.TooOld("the server")
 	}
 	return writeFile(m.dir, keys.Node, []byte(g.NodeKey))
 }
@@ -191,7 +189,7 @@ type UseCheck func(hash, boot string) bool
 // SetUseCheck sets the function that answers [Member.IsUsedElsewhere].
 func (s *Service) SetUseCheck(check UseCheck) { s.checkUse.Store(&check) }
 
-// IsUsedElsewhere asks whether the key is in use outside the boot with that id. Servers of release 0.5.0 say no.
+// IsUsedElsewhere asks whether the key is in use outside the boot with that id.
 func (m *Member) IsUsedElsewhere(ctx context.Context, boot string) (bool, error) {
 	password, err := m.password()
 	if err != nil {

@@ -210,7 +210,7 @@ func (m *Member) Refresh(ctx context.Context) (first error) {
 			continue
 		}
 		// A server lacks a valid key if it was away when the machine joined, or if its disk is full.
-		knowsKey := !info.Standing.IsUnknown && !info.Standing.Removal.IsExpiry() // Release 0.5.0 reports an expiry as a removal.
+		knowsKey := !info.Standing.IsUnknown
 		if knowsKey || !hasAnswer {
 			hasAnswer = true
 			m.standing, servers = info.Standing, mergeServers(m.Servers[0], s, info.Servers)

@@ -50,15 +50,10 @@ func (j *Joiner) separateClone(ctx context.Context) error {
 	if err != nil || !j.isClone(ctx) { // Another node of this machine may have been faster.
 		return enroll.Explain(err, enroll.Join)
 	}
-	switch err := j.awaitOwnKey(ctx, m); {
-	case errors.Is(err, enroll.ErrNoClones):
-		// Log: The clone counts as a part of its original. Restart it with a join token, or when the servers are updated.
-		j.log.Warn("this clone has no key of its own", slog.String("error", err.Error()))
-	case err != nil:
+	if err := j.awaitOwnKey(ctx, m); err != nil {
 		return enroll.Explain(fmt.Errorf("%s is a copy from another machine, and this clone gets no key of its own: %w", j.dir, err), enroll.Join)
-	default:
-		j.saveOrigin()
 	}
+	j.saveOrigin()
 	return nil
 }
 

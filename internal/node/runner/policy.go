@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// policyPause is how long a node waits for each answer about its policy. Servers of release 0.5.0 send none.
+	// policyPause is how long a node waits for each answer about its policy.
 	policyPause = time.Second
 	// policyTimeout is how long a node keeps asking at its start. Then it goes by what it has heard before.
 	policyTimeout = 30 * time.Second
