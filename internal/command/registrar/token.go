@@ -2,7 +2,6 @@ package registrar
 
 import (
 	"errors"
-	"fmt"
 	"iter"
 	"strconv"
 	"strings"
@@ -52,18 +51,14 @@ token, delete them; either is enough. "tandem cancel --by NAME" ends its work.`,
 				return cli.Errorf(cli.Usage, "give a duration like 30d or 12h, a date like 2027-01-31, or a time like 2027-01-31T12:00:00Z", "--expires %.40q: %w", expires, err)
 			}
 		}
-		added, err := keys.NewToken{Owner: t.Name, Scopes: t.Scopes, Expires: t.Expires}.Add(args[0])
+		t.Token, err = keys.NewToken{Owner: t.Name, Scopes: t.Scopes, Expires: t.Expires}.Add(args[0])
 		if err != nil {
 			if known := usererr.AboutKeys(err); known != nil {
 				return known
 			}
 			return cli.Errorf(cli.Usage, "give a short name and scopes, like: tandem keys token keys alice --scope call,cancel", "%w", err)
 		}
-		t.Token = added.Token
 		printAdvice(cmd, out, "Keep this token: the file tokens has only its hash. If processes have copies of that file, copy it to them.")
-		if added.NeedsUpgrade != "" {
-			fmt.Fprintf(cmd.ErrOrStderr(), "Nodes and registrars of earlier releases cannot use the file, because %s.\n", added.NeedsUpgrade)
-		}
 		return out.Print(cmd.OutOrStdout(), t)
 	}
 	return cmd

@@ -23,7 +23,7 @@ const (
 )
 
 const (
-	maxFile      = 64 << 10 // size limit of a keyring or certificate; earlier releases also apply it to tokens
+	maxFile      = 64 << 10 // size limit of a keyring or certificate
 	maxTokenFile = 64 << 20 // size limit of the tokens file
 )
 

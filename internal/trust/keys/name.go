@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 )
@@ -24,8 +23,7 @@ const (
 // the name cannot be changed. The owner of a token without a name is called by the first digits of its hash,
 // like token-9f86d081.
 func AddToken(dir, owner string, scopes ...Scope) (token string, err error) {
-	added, err := NewToken{Owner: owner, Scopes: scopes}.Add(dir)
-	return added.Token, err
+	return NewToken{Owner: owner, Scopes: scopes}.Add(dir)
 }
 
 // A NewToken describes a token to make.
@@ -35,28 +33,21 @@ type NewToken struct {
 	Expires time.Time // Zero means never.
 }
 
-// An AddedToken is a token that was added to a file.
-type AddedToken struct {
-	Token string
-	// NeedsUpgrade says why servers of earlier releases cannot use the file now, or is empty.
-	NeedsUpgrade string
-}
-
 // Add makes the token that t describes, and adds its hash to the tokens in dir. It leaves the file as it is if servers
 // would not accept the result.
-func (t NewToken) Add(dir string) (added AddedToken, err error) {
-	token, err := NewSecret(t.Owner)
+func (t NewToken) Add(dir string) (token string, err error) {
+	token, err = NewSecret(t.Owner)
 	if err != nil {
-		return added, err
+		return "", err
 	}
 	text, err := t.lines(sha256.Sum256([]byte(token)))
 	if err != nil {
-		return added, err
+		return "", err
 	}
 	path := filepath.Join(dir, Tokens)
 	old, err := read(path, maxTokenFile)
 	if err != nil {
-		return added, err
+		return "", err
 	}
 	oldText := decodeText(old)
 	if oldText != "" && !strings.HasSuffix(oldText, "\n") {
@@ -64,15 +55,15 @@ func (t NewToken) Add(dir string) (added AddedToken, err error) {
 	}
 	data := encodeLike(old, text)
 	if _, err := parseTokens(oldText + text); err != nil {
-		return added, &Error{path, err, "no token was added; correct or delete that line, or delete tokens that are no longer used; " + hintLines}
+		return "", &Error{path, err, "no token was added; correct or delete that line, or delete tokens that are no longer used; " + hintLines}
 	}
 	if len(old)+len(data) > maxTokenFile {
-		return added, &Error{path, fmt.Errorf("it would have more than %d bytes", maxTokenFile), "no token was added; delete tokens that are no longer used"}
+		return "", &Error{path, fmt.Errorf("it would have more than %d bytes", maxTokenFile), "no token was added; delete tokens that are no longer used"}
 	}
 	if err := appendTo(path, data); err != nil {
-		return added, &Error{path, err, "run this where the file can be written, as the user that owns it; then copy it to where processes read it"}
+		return "", &Error{path, err, "run this where the file can be written, as the user that owns it; then copy it to where processes read it"}
 	}
-	return AddedToken{token, t.needsUpgrade(len(old) + len(data))}, nil
+	return token, nil
 }
 
 // lines returns the label and the line of the token with that hash.
@@ -93,19 +84,6 @@ func (t NewToken) lines(hash digest) (string, error) {
 		line += " " + expiresPrefix + t.Expires.UTC().Format(time.RFC3339)
 	}
 	return line + "\n", nil
-}
-
-// needsUpgrade returns why earlier releases cannot use a file of that size with t in it, or "".
-func (t NewToken) needsUpgrade(size int) string {
-	switch {
-	case size > maxFile:
-		return "it has more than 64 KiB"
-	case !t.Expires.IsZero():
-		return "a token in it expires"
-	case slices.Contains(t.Scopes, Tools):
-		return "a token in it has the scope tools"
-	}
-	return ""
 }
 
 // appendTo appends data to a file, which keeps its owner and mode. If the disk is full, it removes the part that

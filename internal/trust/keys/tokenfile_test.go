@@ -33,12 +33,12 @@ func saveFile(t *testing.T, dir, name string, data []byte) {
 func TestAddToken_storesOnlyAHash(t *testing.T) {
 	dir := newKeys(t)
 	admin, _ := TokenOf(dir)
-	added, err := NewToken{Owner: "root", Scopes: []Scope{Admin}}.Add(dir)
-	if err != nil || added.NeedsUpgrade != "" {
-		t.Fatal(added, err)
+	token, err := NewToken{Owner: "root", Scopes: []Scope{Admin}}.Add(dir)
+	if err != nil {
+		t.Fatal(err)
 	}
 	text := textOf(t, dir, Tokens)
-	if _, secret, _ := strings.Cut(added.Token, labeledPrefix); strings.Contains(text, secret) {
+	if _, secret, _ := strings.Cut(token, labeledPrefix); strings.Contains(text, secret) {
 		t.Errorf("the file has the token:\n%s", text)
 	}
 	for line := range strings.Lines(text) {
@@ -77,17 +77,17 @@ func TestTokens_expire(t *testing.T) {
 	dir := newKeys(t)
 	synctest.Test(t, func(t *testing.T) {
 		end := time.Now().Add(time.Hour)
-		added, err := NewToken{"alice", []Scope{Observe}, end}.Add(dir)
-		if err != nil || added.NeedsUpgrade == "" {
-			t.Fatal(added, err)
+		token, err := NewToken{"alice", []Scope{Observe}, end}.Add(dir)
+		if err != nil {
+			t.Fatal(err)
 		}
 		s := sessionsOf(t, dir)
-		session := s.Open(added.Token)
+		session := s.Open(token)
 		for _, want := range []string{"alice", ""} {
 			time.Sleep(time.Hour - time.Second)
-			byToken, _ := s.tokens.Check(added.Token, Observe)
+			byToken, _ := s.tokens.Check(token, Observe)
 			bySession, _ := s.Check(session, Observe)
-			if expired := s.tokens.Expired(added.Token); byToken != want || bySession != want || expired.Equal(end) != (want == "") {
+			if expired := s.tokens.Expired(token); byToken != want || bySession != want || expired.Equal(end) != (want == "") {
 				t.Errorf("at %v, owners are %q and %q, expired at %v", time.Now(), byToken, bySession, expired)
 			}
 		}
@@ -113,15 +113,15 @@ func TestLongAddToken_amongAHundredThousand(t *testing.T) {
 		text = fmt.Appendf(text, "call sha256:%064x\n", i)
 	}
 	saveFile(t, dir, Tokens, text)
-	added, err := NewToken{Owner: "last", Scopes: []Scope{Call}}.Add(dir)
-	if err != nil || added.NeedsUpgrade == "" {
-		t.Fatal(added, err)
+	token, err := NewToken{Owner: "last", Scopes: []Scope{Call}}.Add(dir)
+	if err != nil {
+		t.Fatal(err)
 	}
 	tokens, err := OpenTokens(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, allowed := tokens.Check(added.Token, Call); !allowed {
+	if _, allowed := tokens.Check(token, Call); !allowed {
 		t.Error("the new token is refused")
 	}
 }
