@@ -17,7 +17,7 @@ const (
 	takeover = 3 * time.Second
 )
 
-// holderSubject is where nodes ask all voters who holds a name. Registrars of earlier releases do not listen there.
+// holderSubject is where nodes ask all voters who holds a name.
 func holderSubject(realm string) string { return namespace.Of(realm) + "api.holder" }
 
 // A Holding is what one voter knows about the present of a name.

@@ -26,7 +26,6 @@ type benchVoter struct {
 	*voter
 	start time.Duration
 	wrong time.Duration // How far its clock is ahead.
-	isOld bool          // It answers like an earlier release.
 	sees  *Others       // If nil, gossip shows the voters that run.
 }
 
@@ -93,13 +92,6 @@ func (b *bench) exchange(n *benchNode) {
 			}
 			v.handle(b.moment(v), &r)
 			for _, l := range v.letters() {
-				if v.isOld {
-					l.Size = 0
-					l.Members = nil
-					l.Limit = 0
-					l.Clock = 0
-					l.Age = 0
-				}
 				n.receive(b.now, &l.answer)
 			}
 		}

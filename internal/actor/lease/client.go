@@ -47,9 +47,9 @@ func (r *RefusalError) Error() string {
 	case r.Reason == Ahead:
 		why = "the clocks of the registrars differ too much; set them"
 	case r.Reason == NoMajority:
-		why = "no majority of the registrars answers; those of earlier releases do not vote"
+		why = "no majority of the registrars answers"
 	default:
-		why = "no registrar answers that grants names; those of earlier releases do not, so update them"
+		why = "no registrar answers that grants names; check the servers with tandem check"
 	}
 	return fmt.Sprintf("name %q: %s", r.Name, why)
 }

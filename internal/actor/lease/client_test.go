@@ -136,7 +136,7 @@ func TestHold_survivesRestartsOfVoters(t *testing.T) {
 func TestTry_saysWhatIsMissing(t *testing.T) {
 	inWorld(t, 0, func(w *world, _ []*lease.Server) {
 		c := w.client("a")
-		if _, err := c.Try(w.t.Context(), "x", nil); !errors.Is(err, fault.ErrUnreachable) || !strings.Contains(err.Error(), "earlier releases") {
+		if _, err := c.Try(w.t.Context(), "x", nil); !errors.Is(err, fault.ErrUnreachable) || !strings.Contains(err.Error(), "grants names") {
 			w.t.Errorf("without voters: %v", err)
 		}
 		w.voters = 3

@@ -55,9 +55,6 @@ const always = time.Duration(math.MinInt64)
 // read returns the reading in the answer to a request that was sent at asked.
 func read(asked, now time.Duration, a *answer) reading {
 	r := reading{high: a.High, limit: a.Limit, clock: a.Clock, asked: asked, born: always}
-	if a.Limit == 0 { // An earlier release.
-		r.limit = maxFence
-	}
 	if a.Age > 0 {
 		r.born = now - (a.Age - a.Age/40)
 	}
@@ -83,7 +80,7 @@ func (h *holder) reach(now time.Duration) (uint64, bool) {
 	limits := make([]uint64, 0, 8)
 	for _, p := range h.peers {
 		if p.isAnswering() {
-			limits = append(limits, h.limit(p)+uint64((now-p.asked).Microseconds()))
+			limits = append(limits, p.limit+uint64((now-p.asked).Microseconds()))
 		}
 	}
 	majority := h.voters()/2 + 1
@@ -92,18 +89,6 @@ func (h *holder) reach(now time.Duration) (uint64, bool) {
 	}
 	slices.Sort(limits)
 	return limits[len(limits)-majority], true
-}
-
-// limit returns the highest number that p would grant. A voter of an earlier release does not tell, and is taken to
-// agree with the most careful voter that allows the number which it asks for.
-func (h *holder) limit(p *peer) uint64 {
-	limit := p.limit
-	for _, other := range h.peers {
-		if p.limit == maxFence && other.isAnswering() && other.limit > p.high {
-			limit = min(limit, other.limit)
-		}
-	}
-	return limit
 }
 
 // number gives the new terms their fencing number, as soon as a majority answers. It is the lowest that satisfies all

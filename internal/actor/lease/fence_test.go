@@ -105,27 +105,6 @@ func TestRule9_oneWrongClockBlocksAndEndsNothing(t *testing.T) {
 	}
 }
 
-func TestRule9_aVoterOfAnEarlierReleaseHelpsToOutvoteAWrongClock(t *testing.T) {
-	t.Parallel()
-	for _, wrong := range []time.Duration{time.Hour, -time.Hour, -time.Minute} {
-		b := newBench(t, "a", "b", "c")
-		b.voters["a"].isOld = true
-		b.pass(time.Minute)
-		b.start("b", 3, 0)
-		b.start("c", 3, wrong)
-		b.pass(startWait)
-		// If a and c answer first, the node knows only the wrong clock, and its first attempt is refused.
-		n := b.node()
-		first := b.try(n, "x")
-		if first.state != holding {
-			first = b.hold(n, "x")
-		}
-		n.release(b.now, first, "done")
-		b.pass(time.Second)
-		b.once("x", "a", "b")
-	}
-}
-
 func TestRule9_aSlowMajorityOutvotesAFastWrongClock(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, "a", "b", "c")
