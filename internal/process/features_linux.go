@@ -33,7 +33,7 @@ func detectFeatures() (features, error) {
 		return features{}, err
 	}
 	m := features{shim: path, groups: ownGroup()}
-	if path != self && !contains(path, shim.Enforces) {
+	if path != self && !contains(path, shim.FullUsage) {
 		m.shim, m.outdated = self, path
 	}
 	if !m.groupsWork() {
@@ -43,7 +43,7 @@ func detectFeatures() (features, error) {
 }
 
 // OutdatedShim returns the path of the installed shim if that is of an earlier release, and otherwise "". Such a shim
-// knows no deadlines, so this program starts itself in its place.
+// lacks features, so this program starts itself in its place.
 func OutdatedShim() string {
 	m, _ := findFeatures() // StartTree returns the error.
 	return m.outdated

@@ -36,12 +36,6 @@ func LockLineage(dir string) error {
 
 // lockLineage takes the lock of this process in dir, and makes new shims inherit it.
 func lockLineage(dir string) error {
-	// In place of a shim without deadlines, this program starts itself. StartTree returns the error.
-	if path, err := shimPath(); err == nil && path != self {
-		if !contains(path, shim.PassesLock) && contains(path, shim.Enforces) {
-			return fmt.Errorf("the shim %s is of an earlier release", path)
-		}
-	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -23,14 +22,6 @@ import (
 
 // exitNotice is how long the report of a parent's death may take, after its descriptors were closed.
 const exitNotice = 2 * time.Second
-
-// forkShim returns the path of a shim that supports parents and their forks.
-var forkShim = sync.OnceValue(func() string {
-	if m, _ := findFeatures(); m.shim != self && contains(m.shim, shim.Adopts) { // StartTree returns the error.
-		return m.shim
-	}
-	return self
-})
 
 // CanFork returns an error if this process cannot use a [Parent].
 func CanFork() error {
@@ -176,7 +167,8 @@ func (p *Parent) request(t *Tree, c Command, r shim.Request, host, gate *os.File
 	if stdout == nil || stderr == nil || len(c.Files) != 2 {
 		return errors.New("a forked program needs a Tap and two Files")
 	}
-	executable, err := os.OpenFile(forkShim(), unix.O_PATH, 0) // Its directory may be closed to the parent's user.
+	m, _ := findFeatures()                                 // StartTree has returned the error.
+	executable, err := os.OpenFile(m.shim, unix.O_PATH, 0) // Its directory may be closed to the parent's user.
 	if err != nil {
 		return err
 	}
@@ -269,7 +261,8 @@ func (t *Tree) confine(shimID, program int) error {
 		_ = found.Release()
 		return errors.New("the forked process has died, or has another id here; with fork, a launcher must not create a PID namespace")
 	}
-	t.cmd = &exec.Cmd{Path: forkShim(), Process: found}
+	m, _ := findFeatures() // StartTree has returned the error.
+	t.cmd = &exec.Cmd{Path: m.shim, Process: found}
 	t.forkedShim = shimID
 	if score, err := os.ReadFile("/proc/self/oom_score_adj"); err == nil { // The shim has inherited that of a program.
 		_ = shim.WriteControl(procPath(shimID, "oom_score_adj"), string(score))

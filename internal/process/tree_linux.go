@@ -76,7 +76,7 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 		return g.startForked(ctx, t, c, r)
 	}
 	if c.becomes != nil {
-		c.becomes.env, m.shim = c.Env, forkShim()
+		c.becomes.env = c.Env
 	}
 	hasAllStreams := c.Input != nil && c.Output != nil && c.Errors != nil
 	if hasAllStreams && len(c.Files) == 0 {

@@ -136,7 +136,7 @@ func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
 		}
 	}
 	if len(configs) > 0 && process.OutdatedShim() != "" {
-		// Log: The shim `program` cannot enforce timeouts and leases, so the node starts itself in its place, which takes
+		// Log: The shim `program` lacks features of this release, so the node starts itself in its place, which takes
 		// more memory. Install the shim of this release.
 		s.log.Warn("shim is of an earlier release", slog.String("program", process.OutdatedShim()))
 	}

@@ -2,9 +2,6 @@ package shim
 
 import "encoding/binary"
 
-// Enforces is the usage message of a shim that supports deadlines.
-const Enforces = Lasts + ", until its first deadline"
-
 // The kinds of a [DeadlineOrder], and its first byte.
 const (
 	Add     = 0xFD // Adds a deadline, unless that has passed. The shim answers with [Added].

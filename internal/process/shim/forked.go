@@ -1,8 +1,5 @@
 package shim
 
-// Adopts is the usage message of a shim that supports [Job].IsForked and [Disown].
-const Adopts = Enforces + ", also a forked one"
-
 // Disown orders a shim to stop adopting orphans, so that the shims which its program starts can outlast the tree. The
 // shim answers with [Added]. The value is 0, and nothing changes, if the shim has adopted a process that still runs.
 const Disown = 0xF9

@@ -27,9 +27,9 @@ const Name = "tandem-shim/1"
 // version.
 const Usage = Name + " is started by programs that use Tandem, not by hand"
 
-// Restricts is the usage message of a shim that supports [Restrictions]. Shims of earlier releases refuse a Job
-// that has them.
-const Restricts = Usage + "; it holds and restricts one program"
+// FullUsage is the whole message. A file with only a part of it is the shim of a release before 0.6.0, which lacks
+// features. Programs of earlier releases look for such parts, so the text may only grow at its end.
+const FullUsage = Usage + "; it holds and restricts one program at a time, until its first deadline, also a forked one, and passes on a lock"
 
 // A Job describes the program that a shim runs. The host passes it as command-line arguments.
 //
@@ -84,7 +84,7 @@ func (j Job) Argv() []string {
 	return append(argv, j.Args...)
 }
 
-var errUsage = errors.New(PassesLock)
+var errUsage = errors.New(FullUsage)
 
 // maxFiles is the largest Job.Files.
 const maxFiles = 1024

@@ -7,6 +7,4 @@ const (
 	LockFD = 47
 	// LockFile is its name.
 	LockFile = "processes.lock"
-	// PassesLock is the usage message of a shim that passes it on.
-	PassesLock = Adopts + ", and passes on a lock"
 )

@@ -19,9 +19,6 @@ const Lasting = "--lasting"
 // a goroutine would only end its waits early. GOGC keeps its heap near 400 KiB, which would grow to 4 MiB by default.
 var LastingEnv = []string{"GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=10"}
 
-// Lasts is the usage message of a shim that supports [Lasting].
-const Lasts = Restricts + " at a time"
-
 // A Request gives a lasting shim its next Job. The program's three standard files travel with its first byte, and
 // the program gets no others. All Requests to one shim have the same kind of Restrictions, because the shim cannot
 // undo some of them.
