@@ -53,8 +53,8 @@ func (h *Hub) lookUp(ctx context.Context, name string) ([]identity.ActorID, erro
 type Lister struct {
 	Bus   hedge.Bus
 	Realm string
-	// HasKeys selects the request api.list, which embedded registrars lack. A server of the previous release denies the
-	// other one to machines, and a denial makes a node unready.
+	// HasKeys selects the request api.list, which embedded registrars lack. It costs a registrar one turn of its loop,
+	// and the other request one for each node.
 	HasKeys bool
 }
 

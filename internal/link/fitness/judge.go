@@ -157,7 +157,7 @@ type peers struct {
 	heard   []Summary
 	recent  []Summary // Those of heard that are passed on.
 	relayed []Summary // Those that only others hear.
-	unknown int       // Linked ones that have sent no report, as those of the previous release never do.
+	unknown int       // Linked ones that have sent no report yet.
 }
 
 // peers sorts the other servers, and forgets those that are no longer linked.
