@@ -270,7 +270,8 @@ type Want struct {
 	IsFull bool `cbor:"11,keyasint,omitempty"`
 	// IsCordoned says that the cause of IsFull is the cordon of the machine.
 	IsCordoned bool `cbor:"12,keyasint,omitempty"`
-	// Entities says that Actor is the host of a kind, and that the node finds the entity of each run itself.
+	// Entities says that Actor is the host of a kind, and that the node finds the entity of each run itself. Without
+	// it, a dispatcher of release 0.6.0 withholds the runs of entities.
 	Entities bool `cbor:"13,keyasint,omitempty"`
 	// Reloads and CodeHash are those of the actor's [Code]. IsReloading says that new workers are starting.
 	Reloads     int    `cbor:"60,keyasint,omitempty"`

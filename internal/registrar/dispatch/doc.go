@@ -90,8 +90,7 @@
 //	    before another is assigned. No position from before a hold causes a second one.
 //	Q24 After a start of all registrars, no run is assigned until the nodes have shown
 //	    their positions, or have had some seconds to do so.
-//	Q25 The runs of entities share the queue of their kind, and keep their own names. They
-//	    go only to a node that finds the entity itself.
+//	Q25 The runs of entities share the queue of their kind, and keep their own names.
 //	Q26 A list ends when all of its runs have. The first in it that has not succeeded
 //	    decides its outcome.
 //	Q27 The cancel of a chain reaches all that follows a step or descends from it, and all

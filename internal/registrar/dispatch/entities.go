@@ -46,11 +46,3 @@ func (rd *round) delayReturned(e *store.Entry) {
 		r.Expires = rd.timeAfter(queue.MaxWait)
 	}
 }
-
-// withholdEntities makes w lack all runs of entities, if its node would take them for runs of the host itself.
-func withholdEntities(w *queue.Want) {
-	if lease.IsEntity(w.Subqueue.Actor) && !w.Entities {
-		w.Lacks, w.Endpoints = append(w.Lacks, w.Endpoints...), nil
-		w.Why = "nodes of release 0.5.0 take no queued runs for entities: update one that has the kind"
-	}
-}

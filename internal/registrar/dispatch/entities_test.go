@@ -1,13 +1,11 @@
 package dispatch
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func forCart(key string) option {
@@ -22,9 +20,9 @@ func (w *world) joinHost() identity.ActorID {
 	return host
 }
 
-func wantsCarts(host identity.ActorID, findsEntities bool) *queue.Exchange {
+func wantsCarts(host identity.ActorID) *queue.Exchange {
 	x := wants(host, 10)
-	x.Wants[0].Subqueue.Actor, x.Wants[0].Entities = "entity:cart", findsEntities
+	x.Wants[0].Subqueue.Actor = "entity:cart"
 	return x
 }
 
@@ -39,17 +37,17 @@ func TestEntities_Q25ShareAQueueAndKeepTheirNames(t *testing.T) {
 		if offers := w.notice(host).Offers; len(offers) != 1 || offers[0].Runs != 2 {
 			w.Fatalf("the host has got %+v, want one offer of both runs", offers)
 		}
-		given := w.ask(wantsCarts(host, true)).Assigned
+		given := w.ask(wantsCarts(host)).Assigned
 		if len(given) != 2 || given[0].Run.Actor.Name != "entity:cart:a" || given[1].Run.Actor.Name != "entity:cart:b" {
 			w.Fatalf("the host has got %+v", given)
 		}
 		w.ask(returns(given[0].Run))
-		if early := w.ask(wantsCarts(host, true)).Assigned; len(early) > 0 {
+		if early := w.ask(wantsCarts(host)).Assigned; len(early) > 0 {
 			w.Fatalf("a returned run has come straight back: %+v", early)
 		}
 		w.newTerm()
 		w.pass(5 * returnPause)
-		if again := w.ask(wantsCarts(host, true)).Assigned; len(again) != 1 || again[0].Run.Actor.Name != "entity:cart:a" {
+		if again := w.ask(wantsCarts(host)).Assigned; len(again) != 1 || again[0].Run.Actor.Name != "entity:cart:a" {
 			w.Fatalf("after the pause, the host has got %+v", again)
 		}
 	})
@@ -65,24 +63,6 @@ func TestEntities_obeyTheSettingsOfTheirPool(t *testing.T) {
 		w.pass(time.Hour)
 		if w.queueState.pools.isKnown("entity:cart:old") {
 			w.Error("the note of a single key is kept")
-		}
-	})
-}
-
-func TestEntities_Q25WaitForANodeThatFindsThem(t *testing.T) {
-	inWorld(t, func(w *world) {
-		host := w.joinHost()
-		w.ask(cancels(w.add(forCart("a"), checked, at("other"))))
-		id := w.add(forCart("a"))
-		for range 3 {
-			if given := w.ask(wantsCarts(host, false)).Assigned; len(given) > 0 {
-				w.Fatalf("an old node has got %+v", given)
-			}
-			w.pass(refusalTimeout)
-		}
-		w.is(journal.RunQueued, id)
-		if q := w.status().Queues[0]; q.Actors != 1 || !strings.Contains(strings.Join(q.Unserved, ""), "update") {
-			w.Errorf("the queue is %+v, want one host and a hint to update it", q)
 		}
 	})
 }

@@ -32,7 +32,6 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 		// A want asks for runs from one subqueue, which has the runs of one owner for one actor name.
 		for i, w := range x.Wants {
 			subqueue := order.Subqueue(w.Subqueue)
-			withholdEntities(&w)
 			s.offers.noteCode(&w)
 			// Include the runs with special requirements, such as a lease, that this actor meets.
 			s.addNeeds(&w)
