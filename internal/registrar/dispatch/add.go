@@ -107,9 +107,6 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	// A client may have chosen an endpoint that looks marked. The run must be the same now as when it is loaded.
 	a.Waiting = *withoutMarks(&a.Waiting)
 	if p := a.Waiting.Plan; p != nil {
-		if runopt.IsList(r.After) {
-			a.Waiting.AfterEnd = &queue.Outcome{State: listIsOpen}
-		}
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
 		setRetries(r, runopt.Policy{}.Under(p.Options()).Retries)
 	}

@@ -29,12 +29,17 @@ func cancelsChain(run identity.UUID) *queue.Tree {
 	return &queue.Tree{Root: run, Cancel: c, Chain: c.ID}
 }
 
-func TestList_Q20IsNoWaitForAnOlderDispatcher(t *testing.T) {
+func TestList_Q20IsStillAwaitedAsRelease060HasStoredIt(t *testing.T) {
 	inWorld(t, func(w *world) {
-		e := w.entries[w.add(afterAll(false, w.add(), w.add()))]
-		if e.Waiting.AfterEnd == nil || !hasOpenDependency(e) {
-			w.Errorf("the stored end is %+v, want one that only this release takes for an open wait", e.Waiting.AfterEnd)
+		a := w.join("a", "job")
+		member := w.begins(a, w.add())
+		id := w.add(afterAll(false, member.ID, w.begins(a, w.add()).ID))
+		w.entries[id].Waiting.AfterEnd = &queue.Outcome{State: journal.RunQueued}
+		w.newTerm()
+		if given := w.ask(wants(a, 1)).Assigned; len(given) > 0 {
+			w.Fatalf("the run begins before its list has ended: %+v", given)
 		}
+		w.is(journal.RunQueued, id)
 	})
 }
 

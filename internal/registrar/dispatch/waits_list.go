@@ -26,8 +26,7 @@ const (
 	namedMembers = 16
 )
 
-// listIsOpen is the state in the AfterEnd of a run that still waits for a list. With no AfterEnd, a dispatcher of release
-// 0.5.0 would take the list for a run that the history has dropped, and end the wait (Q20).
+// listIsOpen is the state that release 0.6.0 stores in the AfterEnd of a run that still waits for a list (Q20).
 const listIsOpen = journal.RunQueued
 
 // A runList is a list of runs for which others wait (Q26).
