@@ -262,7 +262,7 @@ type Want struct {
 	// Enforces decides the limits of each assigned run, which the node must then enforce. If it is nil, the
 	// actor gets no run that needs a lease.
 	Enforces *Enforcement `cbor:"8,keyasint,omitempty"`
-	// Plans must be true, or a dispatcher of release 0.5.0 withholds the runs that have a [Plan]. Later ones ignore it.
+	// Plans has no meaning. Services of release 0.6.0 set it, so its key stays taken.
 	Plans bool `cbor:"9,keyasint,omitempty"`
 	// Defaults has the policies that the functions among Endpoints declare.
 	Defaults map[string]runopt.Policy `cbor:"10,keyasint,omitempty"`

@@ -159,7 +159,7 @@ func TestGone_leavesRetriesToTheDispatcher(t *testing.T) {
 		k, s := w.node("work"), served{subject: subject{T: w.T}, client: w.client()}
 		retried := s.ask(startOf(journal.Run{}, &queue.Plan{Retries: new(1), RetryOn: runopt.OnLost})).Run.ID
 		plain := s.ask(startOf(journal.Run{}, nil)).Run.ID
-		want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Workers: 2, Endpoints: []string{"job"}, Plans: true}
+		want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Workers: 2, Endpoints: []string{"job"}}
 		s.ask(&queue.Exchange{Node: k.id, Wants: []queue.Want{want}})
 		k.kill()
 		w.check(w.succeed(k))

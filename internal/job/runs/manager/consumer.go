@@ -181,8 +181,7 @@ func (req *request) wantOf(s *reserver) int {
 	if i := slices.Index(req.reservers, s); i >= 0 {
 		return i
 	}
-	// Plans tells a dispatcher of release 0.5.0 not to withhold runs with options such as retries.
-	w := queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Plans: true, Entities: s.isForEntities()}
+	w := queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Entities: s.isForEntities()}
 	w.Enforces, w.Defaults = s.terms()
 	s.describeCode(&w)
 	req.Wants, req.reservers = append(req.Wants, w), append(req.reservers, s)
