@@ -75,7 +75,7 @@ type ScheduleRequest struct {
 	ID     identity.UUID  `cbor:"4,keyasint,omitzero"`  // It is the same in a repeat. The run of RunSchedule gets it.
 	By     string         `cbor:"5,keyasint,omitempty"` // Who asks.
 	After  ScheduleKey    `cbor:"6,keyasint,omitzero"`  // The last one of the previous page.
-	// A dispatcher of release 0.5.0 ignores these two, so the client applies them again.
+	// The dispatcher applies only one of Only.Failing and Only.Troubled, so the client applies Only again.
 	Only  ScheduleFilter `cbor:"7,keyasint,omitzero"`
 	Limit int            `cbor:"8,keyasint,omitempty"` // The most that a page may have. Zero leaves that to the dispatcher.
 

@@ -15,7 +15,7 @@ type Tree struct {
 	// Cancel, unless it is nil, cancels the runs of the tree, which then takes no new ones. Its Run, Batch and Owner
 	// are not used. The dispatcher passes it on to the nodes until their runs have ended.
 	Cancel *Cancel `cbor:"3,keyasint,omitempty"`
-	// WithShared counts the runs that the tree shares with others as descendants. Release 0.5 ignores it.
+	// WithShared counts the runs that the tree shares with others as descendants.
 	WithShared bool `cbor:"4,keyasint,omitempty"`
 	// Waiter is the lineage of the job that asks, if a job does. Shared runs that wait for that job in turn do not
 	// count.
@@ -57,7 +57,7 @@ func (c *Client) Join(ctx context.Context, r *journal.Run) error {
 }
 
 // Share records that a job has asked for run, which exists already. The trees of that job then wait for run, but do not
-// cancel it. callers ends with that job. Release 0.5 takes this for a repeated Join, and changes nothing.
+// cancel it. callers ends with that job.
 func (c *Client) Share(ctx context.Context, run *journal.Run, callers journal.Lineage) error {
 	_, err := c.Ask(ctx, Join{Run: &journal.Run{ID: run.ID, By: run.By, State: run.State, Ancestors: callers}})
 	return err

@@ -26,7 +26,7 @@ type idQuestion struct {
 	ID         string `cbor:"1,keyasint"`
 	RunOwner   string `cbor:"2,keyasint,omitempty"` // If not empty, the runs of others do not count.
 	BatchOwner string `cbor:"3,keyasint,omitempty"` // The same for batches.
-	// Owns asks only whether RunOwner has work with the id. Release 0.5 ignores it, and answers with that work.
+	// Owns asks only whether RunOwner has work with the id.
 	Owns bool `cbor:"4,keyasint,omitempty"`
 }
 

@@ -204,8 +204,8 @@ func (s Starter) Share(ctx context.Context, run *journal.Run, spec *job.Spec) er
 		return nil
 	}
 	err := s.queueClient().Share(ctx, run, spec.Ancestors.With(spec.Parent))
-	if err == nil || queue.IsRefused(err, queue.Stopped) {
-		return nil // Release 0.5.0 refuses the request as stopped, and shares nothing.
+	if err == nil {
+		return nil
 	}
 	return job.Refuse(job.CodeNoDispatcher, fmt.Errorf("add run %s to the tree of the calling job: %w", journal.Short(run.ID), err))
 }

@@ -25,8 +25,8 @@ func (c Client) Owns(ctx context.Context, id, owner string) (bool, error) {
 	if errors.Is(err, errUnserved) { // A registrar in a Go program has no store to search.
 		return false, nil
 	}
-	// A registrar of release 0.5 ignores Owns, and answers with the work itself. MayOwn says why a "no" may be wrong.
-	return a.IsOwn || len(a.Runs)+len(a.Batches) > 0, cmp.Or(err, uncertain.Because(a.MayOwn))
+	// MayOwn says why a "no" may be wrong.
+	return a.IsOwn, cmp.Or(err, uncertain.Because(a.MayOwn))
 }
 
 // NamedID returns the id of the run, the batch or the tree that q asks for, or "". A tree is a run with its

@@ -56,13 +56,13 @@ func (c Client) List(ctx context.Context, q Query) (found []queue.ScheduleState,
 	for {
 		r.Limit = max(0, q.Limit-len(found))
 		a, err := c.ask(ctx, r)
-		for i, s := range a.Schedules {
+		for _, s := range a.Schedules {
 			r.After = s.ScheduleKey
 			if !q.Only.Selects(&s) {
 				continue
 			}
 			found = append(found, s)
-			if len(found) == q.Limit && (a.More || i+1 < len(a.Schedules)) {
+			if len(found) == q.Limit && a.More {
 				return found, s.Owner + "/" + s.Name, err
 			}
 		}

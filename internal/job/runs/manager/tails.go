@@ -25,7 +25,7 @@ const (
 	tailRound      = time.Second
 
 	tailTimeout    = 5 * time.Second  // For the registrars to store a round.
-	maxTailBackoff = 30 * time.Second // The longest pause between rounds. Registrars of release 0.5.0 answer none.
+	maxTailBackoff = 30 * time.Second // The longest pause between rounds.
 	// tailRefresh is when a tail is saved again without new output, because the history removes what does not change.
 	tailRefresh = time.Hour
 	// tailLinger is how long after the end of a run the node tries to remove its tail. After that, the tail expires.
