@@ -250,7 +250,7 @@ func (n *Node) askHistory(ctx context.Context, q historyQuestion) (a historyAnsw
 func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 	isOld := false
 	list, err := q.List(func(q RunQuery) (RunList, error) {
-		a, err := n.askHistory(ctx, historyQuestion{Runs: &q, Stored: true})
+		a, err := n.askHistory(ctx, historyQuestion{Runs: &q})
 		if errors.Is(err, ErrNoHistory) {
 			isOld, err = true, n.askAndRetry(ctx, n.subjects.runs(), q, &a.Runs)
 		}
@@ -261,9 +261,6 @@ func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 			r.Waits = waits.checked()
 			if isJSONTime(settlesAt) {
 				r.SettlesAt = settlesAt
-			}
-			if q.Tree != (identity.UUID{}) && r.ID != q.Tree && r.Ancestors == "" {
-				err = errors.New("it is of an earlier release, which cannot select a tree; update all registrars")
 			}
 		}
 		if err != nil {

@@ -288,8 +288,8 @@ func (s *search) result() journal.RunList {
 			r.Summary = ""
 		}
 		// A query for the descendants of a run (Tree) also finds existing runs that they got when they asked to start
-		// one. Such a run may have no ancestors, which nodes of 0.5.0 take for the answer of an older registrar. So it
-		// gets the tree's root as one.
+		// one. Such a run may have no ancestors, which programs of 0.5.0 and 0.6.0 take for the answer of an older
+		// registrar. So it gets the tree's root as one.
 		if r.Ancestors == "" && r.ID != s.q.Tree {
 			r.Ancestors = r.Ancestors.With(s.q.Tree)
 		}

@@ -109,8 +109,7 @@ type historyQuestion = work.HistoryQuestion[journal.RunQuery, journal.Hash]
 // for runs of a fully named run, tree or batch. q is compared with a copy of the allowed fields, so any other field
 // causes a refusal.
 func allowsHistory(q *historyQuestion) bool {
-	// Stored selects nothing. It only says that the sender understands queued runs without a node.
-	allowed := historyQuestion{Record: q.Record, Key: q.Key, Stored: q.Stored}
+	allowed := historyQuestion{Record: q.Record, Key: q.Key}
 	if q.Runs != nil && allowsRuns(q.Runs) {
 		allowed.Runs = q.Runs
 	}

@@ -99,7 +99,7 @@ func TestRights_M1_decideOnEachFieldOfEachQuestion(t *testing.T) {
 			"Cancel Batch Release Status Size Loss Waiters Schedule")
 	}
 	wantFields(t, "runs", journal.RunQuery{Batch: id}, "ID Tree Batch By Active States Label Since Until Before Limit Private", "Calls Waits")
-	wantFields(t, "history", historyQuestion{}, "Record Key Stored", "Runs")
+	wantFields(t, "history", historyQuestion{}, "Record Key", "Runs")
 	wantFields(t, "ids", runs.IDQuestion{ID: id.String()}, "RunOwner BatchOwner Owns", "ID")
 }
 
