@@ -21,7 +21,6 @@ const (
 	watchEvery      = time.Second            // How often new, silent and dead nodes are looked for.
 	shortWait       = 500 * time.Millisecond // For a node without which there is an answer, too.
 	longWait        = 2 * time.Second        // For the node of the one run that was asked for.
-	youngFor        = 5 * time.Second        // How long after its start a node may still begin to keep runs.
 	maxAsks         = 64                     // How many nodes one question asks at a time.
 	maxWaiting      = 64                     // How many questions wait for a node that has stalled. Others do without it.
 	stalledAfter    = 250 * time.Millisecond
@@ -30,11 +29,9 @@ const (
 
 // A node is what a history knows about a node that is alive.
 type node struct {
-	since             time.Time // When the history learned of it.
 	reported          time.Time // When its last report arrived.
-	answered          bool      // managesRuns and reportsRuns are known.
+	answered          bool      // managesRuns is known.
 	managesRuns       bool
-	reportsRuns       bool
 	confirmsBatchRuns bool      // See [journal.NodeRuns].
 	takesQueued       bool      // It takes runs from the queue.
 	flaggedAt         time.Time // See [History.flagForDispatcher].
@@ -46,17 +43,13 @@ type node struct {
 }
 
 // mustBeAsked reports whether the node may have runs that are not in the store, even if nothing has failed.
-func (n node) mustBeAsked() bool { return !n.answered || n.managesRuns && !n.reportsRuns }
+func (n node) mustBeAsked() bool { return !n.answered }
 
 // mayHaveRuns reports whether the node may have runs.
 func (n node) mayHaveRuns() bool { return !n.answered || n.managesRuns }
 
 // needsFetch reports whether the next poll asks the node for its runs.
-func (n node) needsFetch() bool {
-	// A young node that claims neither to manage runs nor to report them may not have started its service for runs yet.
-	mayBeStarting := !n.managesRuns && !n.reportsRuns && time.Since(n.since) < youngFor
-	return !n.areRunsFetched || n.isSilent || mayBeStarting
-}
+func (n node) needsFetch() bool { return !n.areRunsFetched || n.isSilent }
 
 // A nodeTable holds the nodes that are alive.
 type nodeTable struct {
@@ -69,19 +62,18 @@ func (t *nodeTable) change(id identity.NodeID, f func(*node)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.all[id] == nil {
-		t.all[id] = &node{since: time.Now()}
+		t.all[id] = new(node)
 	}
 	f(t.all[id])
 }
 
-// noteReport records what the arrival of the report r proves: the node is alive, manages runs, and reports them by
-// itself. r also says whether the node takes runs from the queue.
+// noteReport records what the arrival of the report r proves: the node is alive, and manages runs. r also says whether
+// the node takes runs from the queue.
 func (h *History) noteReport(id identity.NodeID, r *journal.Report) {
 	h.nodes.change(id, func(n *node) {
 		n.reported = time.Now()
 		n.answered = true
 		n.managesRuns = true
-		n.reportsRuns = true
 		n.isSilent = false
 		n.takesQueued = r.Takes
 	})
@@ -129,7 +121,7 @@ func (h *History) snapshotOf(keep func(identity.NodeID, *node) bool) nodeSnapsho
 	defer t.mu.Unlock()
 	for id, alive := range isAlive {
 		if alive && t.all[id] == nil {
-			t.all[id] = &node{since: time.Now()}
+			t.all[id] = new(node)
 		}
 	}
 	for id, n := range t.all {
@@ -181,10 +173,9 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 			n.gauge.Add(time.Now(), time.Since(began), true)
 			n.unansweredSince = time.Now()
 			n.answered = true
-			// Keeps says that the node's service for runs is up, and Reports that it reports them unasked. Confirms
-			// says that it checks with the registrars for a stored cancel of each run in a batch.
+			// Keeps says that the node's service for runs is up. Confirms says that it checks with the registrars for a
+			// stored cancel of each run in a batch.
 			n.managesRuns = n.managesRuns || answer.Keeps
-			n.reportsRuns = answer.Reports
 			// An answer without Keeps does not say whether the node takes queued runs, so the old value stays.
 			n.confirmsBatchRuns, n.takesQueued = answer.Confirms, answer.Takes || n.takesQueued && !answer.Keeps
 		}
