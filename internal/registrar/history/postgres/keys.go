@@ -1,9 +1,7 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -61,17 +59,14 @@ func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.C
 	return holder, err
 }
 
-// Holders returns the reservation that ties each idempotency key to a run, or nil for a free key, in one round trip. It
-// remembers the holders, so that the next commit can check that they are unchanged. An error ends this registrar's
-// leadership, because the leader can no longer be sure what is stored.
+// Holders returns the reservation that ties each idempotency key to a run, or nil for a free key, in one round trip.
+// An error ends this registrar's leadership, because the leader can no longer be sure what is stored.
 func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
 	holders := make([]*journal.Claim, len(keys))
 	ask := func(b *pgx.Batch) {
 		for i, key := range keys {
 			b.Queue(holderQuery, key[:]).QueryRow(func(r pgx.Row) (err error) {
 				holders[i], err = scanHolder(r)
-				// The zero id records that the key was free.
-				t.holders[key] = cmp.Or(holders[i], new(journal.Claim)).Run
 				return err
 			})
 		}
@@ -79,26 +74,6 @@ func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journ
 	// The leader allows this read as much time as a write, which is twice the usual timeout.
 	err := t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error { return t.work.send(ctx, ask) })
 	return holders, err
-}
-
-// guardKey adds statements to b that end the leader term, and so fail the commit, if another run took the idempotency
-// key of e after Holders read it. Only one run may hold a key. A leftover registrar of release 0.4 can take a key in
-// between: it grants keys without being the leader, under the same advisory lock.
-func (t *leaderTerm) guardKey(b *pgx.Batch, e *store.Entry) {
-	// e holds a key if it is the record of a run, or a reservation of the key (Claim) that was not given up.
-	var c journal.Claim
-	if e.Record != nil {
-		c.Key, c.Run = e.Record.Key, e.ID()
-	} else if e.Claim != nil && !e.Released {
-		c = *e.Claim
-	}
-	// Only keys that Holders read since the last commit are checked. An entry without a key leaves c.Key zero.
-	if holder, isRead := t.holders[c.Key]; isRead {
-		// The lock's number is the first 63 bits of the key.
-		b.Queue(`SELECT pg_advisory_xact_lock($1)`, int64(binary.BigEndian.Uint64(c.Key[:])>>1))
-		b.Queue(endLeaderTerm+` WHERE id = $2 AND (SELECT run FROM (`+holderQuery+`) h) NOT IN ($3::uuid, $4::uuid)`,
-			c.Key[:], uuid(t.id), uuid(holder), uuid(c.Run))
-	}
 }
 
 // AdmitsKey returns [store.ErrNoRoomForKey] if owner may not store another idempotency key. Keys may take a fixed part

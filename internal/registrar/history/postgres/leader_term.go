@@ -17,7 +17,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/outbox"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Intervals of leader terms. A leader term that is not renewed for two seconds may be taken; see leaderIsAlive. No time
@@ -43,13 +42,12 @@ const whileLeader = ` FROM tandem_term WHERE ` + lastStamp + ` >= $1 AND id = $2
 
 // A leaderTerm implements [dispatch.LeaderTerm]. The table tandem_term has the current one.
 type leaderTerm struct {
-	store   *Store
-	id      identity.UUID
-	server  string   // Where it has begun.
-	stamp   int64    // Of its last commit.
-	lease   executor // Takes and renews the leader term.
-	work    executor
-	holders map[journal.Hash]identity.UUID // What Holders has found since the last commit: a run, or zero.
+	store  *Store
+	id     identity.UUID
+	server string   // Where it has begun.
+	stamp  int64    // Of its last commit.
+	lease  executor // Takes and renews the leader term.
+	work   executor
 
 	life     context.Context // Ends with the leader term.
 	end      context.CancelCauseFunc
@@ -60,7 +58,7 @@ type leaderTerm struct {
 // Failures show in the status, and are retried until ctx is done.
 func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 	for {
-		t := &leaderTerm{store: s, id: identity.New(), holders: make(map[journal.Hash]identity.UUID)}
+		t := &leaderTerm{store: s, id: identity.New()}
 		err := t.acquire(ctx)
 		if err == nil {
 			s.recordProblem(&s.health.leadErr, nil)
@@ -254,8 +252,6 @@ func (t *leaderTerm) Commit(ctx context.Context, changes []*store.Entry) error {
 	}
 	// Timeout is the limit for a read. A write may take twice as long.
 	return t.runOrEnd(ctx, 2*t.store.cfg.Timeout, func(ctx context.Context) error {
-		// holders says which run had each idempotency key when it was looked up. That is valid for this commit only.
-		defer clear(t.holders)
 		var err error
 		if len(entries) == 0 {
 			err = t.work.Query(ctx, `SELECT`+whileLeader, t.store.seen.last(), uuid(t.id), t.server).Scan()

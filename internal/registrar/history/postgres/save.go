@@ -187,9 +187,6 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 	var written [][16]byte
 	statements := func(b *pgx.Batch) {
 		if s.leaderTerm != nil {
-			for _, r := range rows {
-				s.leaderTerm.guardKey(b, r.Entry)
-			}
 			// Number the commit, so that registrars notice if the database loses it. This fails if the term is over.
 			s.leaderTerm.addStamp(b)
 			args[0] = uuid(s.leaderTerm.id)
