@@ -51,8 +51,6 @@ var (
 	metricQueueUnknown = gauge("tandem_queue_runs_unknown", "Running runs from the queue whose nodes do not answer.", labelPool)
 	metricQueueBehind  = gauge("tandem_queue_runs_behind", "Waiting runs whose groups or batches are held up by unknown runs.", labelPool)
 
-	// Metric: Runs whose nodes do not answer, also those that were never queued. The metrics of unknown runs are missing
-	// while a registrar of release 0.4 serves the queue.
 	metricUnknown      = gauge("tandem_runs_unknown", "Runs whose nodes do not answer, also those that were never queued.")
 	metricSilentRuns   = gauge("tandem_silent_node_runs", "Unknown runs of a node that does not answer.", labelSilent, labelSilentUUID)
 	metricSilentSettle = gauge("tandem_silent_node_settle_time_seconds", "When the last unknown run of that node becomes lost, in Unix time.", labelSilent, labelSilentUUID)
@@ -90,12 +88,6 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 		send(metricQueueAge, q.Age(time.Now()).Seconds(), q.Actor)
 		send(metricQueueActors, float64(q.Actors), q.Actor)
 		send(metricQueueFailing, float64(len(q.Failing)), q.Actor)
-	}
-	// A dispatcher of release 0.4 does not count the runs whose nodes do not answer.
-	if !s.CountsUnknown {
-		return
-	}
-	for _, q := range labeled {
 		send(metricQueueUnknown, float64(q.Unknown), q.Actor)
 		send(metricQueueBehind, float64(q.Behind), q.Actor)
 	}

@@ -70,7 +70,7 @@ func TestQueueMetrics_nameSilentNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := queue.SilentNode{Node: identity.NodeID{Name: "b\xff", UUID: identity.New()}, Runs: 3, SettlesAt: time.Unix(900, 0)}
 		got := queueSeries(func(context.Context) (queue.Status, error) {
-			return queue.Status{CountsUnknown: true, Unknown: 3, Silent: []queue.SilentNode{silent}, Queues: []queue.Queue{{Actor: "m", Unknown: 2, Behind: 7}}}, nil
+			return queue.Status{Unknown: 3, Silent: []queue.SilentNode{silent}, Queues: []queue.Queue{{Actor: "m", Unknown: 2, Behind: 7}}}, nil
 		})
 		labels := fmt.Sprintf("[b? %v] ", silent.Node.UUID)
 		for _, want := range []string{
@@ -92,13 +92,7 @@ func TestQueueMetrics_haveNoNumbersThatAreUnknown(t *testing.T) {
 			t.Errorf("without a dispatcher: %q after %v", got, time.Since(begun))
 		}
 		if got := queueSeries(func(context.Context) (queue.Status, error) { return queue.Status{}, queue.ErrNoQueue }); got != nil {
-			t.Errorf("beside an earlier release: %q", got)
-		}
-		got := fmt.Sprint(queueSeries(func(context.Context) (queue.Status, error) {
-			return queue.Status{Queues: []queue.Queue{{Actor: "m", Running: 1}}}, nil
-		}))
-		if !strings.Contains(got, "runs_running[m] 1") || strings.Contains(got, "unknown") || strings.Contains(got, "behind") {
-			t.Errorf("with a dispatcher that does not count unknown runs: %s", got)
+			t.Errorf("without a queue: %q", got)
 		}
 	})
 }
