@@ -13,17 +13,16 @@ import (
 type Exec = cluster.Task[ExecArgs, cluster.None, []byte, Output, Exit]
 
 // ExecOf returns the endpoint that runs the same program as the endpoint of that name, which
-// takes and returns text. Pools of earlier releases do not have it.
+// takes and returns text.
 func ExecOf(endpoint string) Exec { return Exec(endpoint + spread.ProgramSuffix) }
 
 // ExecArgs is the argument of an [Exec].
 type ExecArgs struct {
 	Args [][]byte // Added to those of the command. They need not be UTF-8.
-	// Merge sends standard error as standard output, in the order in which both are written. Pools of
-	// earlier releases refuse it with a [*cluster.BadMessage].
+	// Merge sends standard error as standard output, in the order in which both are written.
 	Merge bool `cbor:",omitempty"`
 
-	// The pool must allow each of the following. Pools of earlier releases refuse them like Merge.
+	// The pool must allow each of the following.
 
 	// Env has more variables for the program.
 	Env map[string]string `cbor:",omitempty"`
@@ -38,7 +37,7 @@ type ExecArgs struct {
 }
 
 // An Output is what a program has written, to one of two streams, or a part of the archive with its results.
-// An empty one says that the files of [ExecArgs] are stored. Pools of earlier releases do not send it.
+// An empty one says that the files of [ExecArgs] are stored.
 type Output struct {
 	Stdout []byte `cbor:",omitempty"`
 	Stderr []byte `cbor:",omitempty"`

@@ -65,11 +65,8 @@ func (r *runner) watchOutput(ctx context.Context, p *cluster.Portal) (finish fun
 // whyUnwatched explains to users why a job's output could not be watched. It returns "" for nil, and for ErrNotFound,
 // which means that the actor is no pool of processes and so has no output.
 func whyUnwatched(err error) string {
-	switch {
-	case err == nil, errors.Is(err, cluster.ErrNotFound):
+	if err == nil || errors.Is(err, cluster.ErrNotFound) {
 		return ""
-	case errors.Is(err, cluster.ErrNoEndpoint):
-		return "its node is of an earlier release"
 	}
 	return err.Error()
 }
