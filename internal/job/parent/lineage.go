@@ -117,7 +117,7 @@ func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (li
 	w.remember(found.Actor.Node)
 	p := lineagesOf(n, found.Actor.Node)
 	l, err := askLineage.Call(ctx, p, job.ID)
-	// Nodes of release 0.4 lack the service. The job then has no known ancestors, and its caller is the owner.
+	// A plain Go program lacks the service. The job then has no known ancestors, and its caller is the owner.
 	if p.Refused(err, cluster.ErrNotFound) {
 		return extend("", found.Opener, job.ID), nil
 	}

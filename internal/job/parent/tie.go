@@ -167,7 +167,7 @@ func (t *Tie) watchAt(ctx context.Context, n *cluster.Node, node identity.NodeID
 		cause, _ := fault.Unmarshal(packed)
 		t.cancel, _ = errors.AsType[*cluster.Canceled](cause)
 	}
-	// Nodes of earlier releases lack the service, so searching further would not help.
+	// A plain Go program lacks the service, so searching further would not help.
 	return isSettled || p.Refused(err, cluster.ErrNotFound)
 }
 
