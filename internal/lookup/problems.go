@@ -34,6 +34,9 @@ const (
 	CodeNotKept       = "not-kept" // The history lacks what is needed to repeat a run.
 )
 
+// IsUnanswered reports whether p says that a node has not answered, so that the work may go on.
+func IsUnanswered(p *web.Problem) bool { return p.Code == CodeInDoubt || p.Code == "unreachable" }
+
 // HintCancelAgain is the hint for a cancel whose outcome is unknown.
 const HintCancelAgain = "the work may not have been canceled; try again in a moment"
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -55,7 +56,7 @@ func failedCancel(ctx context.Context, err error) (Canceled, error) {
 	switch {
 	case !ok:
 		return Canceled{}, ExplainGateway(err)
-	case errors.Is(ctx.Err(), context.Canceled):
+	case errors.Is(ctx.Err(), context.Canceled) && !lookup.IsUnanswered(p):
 		return Canceled{What: p.Stopped}, context.Cause(ctx)
 	}
 	return Canceled{What: p.Stopped}, ExplainGateway(err)

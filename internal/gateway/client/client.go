@@ -24,6 +24,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
 	"github.com/tandem-actors/tandem/journal"
@@ -336,8 +337,8 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 			return nil, err
 		}
 		resp, err = c.checkStatus(resp)
-		// Only a cancel that has reached some work says more than the cause.
-		if p, ok := errors.AsType[*web.Problem](err); ok && isCanceled(ctx) && p.Stopped == nil {
+		// After Ctrl-C, the user still needs to know which work a cancel has reached, and which may go on.
+		if p, ok := errors.AsType[*web.Problem](err); ok && isCanceled(ctx) && p.Stopped == nil && !lookup.IsUnanswered(p) {
 			return nil, context.Cause(ctx)
 		}
 		return resp, err

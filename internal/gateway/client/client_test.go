@@ -1,13 +1,22 @@
 package client
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/lookup"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 // A gateway closes a connection that has had no request for five seconds. A request that meets this close fails.
@@ -34,4 +43,31 @@ func TestClient_closesAnUnusedConnectionBeforeTheGatewayDoes(t *testing.T) {
 			t.Errorf("the gateway reads %v, want the end of the connection", err)
 		}
 	})
+}
+
+// A refusing is a gateway in the process that answers each request with a problem.
+type refusing struct{ problem *web.Problem }
+
+func (a refusing) RoundTrip(*http.Request) (*http.Response, error) {
+	body, err := json.Marshal(a.problem)
+	return &http.Response{StatusCode: a.problem.Status, Body: io.NopCloser(bytes.NewReader(body))}, err
+}
+
+func TestClient_saysAfterAnInterruptThatWorkMayGoOn(t *testing.T) {
+	t.Parallel()
+	interrupt := errors.New("interrupt")
+	ctx, stop := context.WithCancelCause(t.Context())
+	stop(interrupt)
+	cancel := func(p *web.Problem) error {
+		_, err := (&Client{base: "http://in-process", inProcess: refusing{p}}).CancelRun(ctx, "3f2a91c4", gateway.Why{})
+		return err
+	}
+	for _, route := range []lookup.Route{lookup.GatewayRun, lookup.GatewayCancel} {
+		if err := cancel(api.ProblemAt(route, &runs.SilentError{What: "run 3f2a91c4"})); !errors.As(err, new(*web.Problem)) {
+			t.Errorf("a cancel that is kept: %v", err)
+		}
+		if err := cancel(api.ProblemAt(route, interrupt)); !errors.Is(err, interrupt) {
+			t.Errorf("a cancel that the interrupt has ended: %v", err)
+		}
+	}
 }
