@@ -106,8 +106,8 @@ func ExampleFence() {
 	// a later term has the state
 }
 
-// A registrar without a voter behaves like one of an earlier release.
-func TestSingleton_saysThatRegistrarsAreTooOld(t *testing.T) {
+// A registrar without a voter grants no names.
+func TestSingleton_saysThatNoRegistrarGrantsNames(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fabric := transport.NewMemory()
@@ -124,11 +124,11 @@ func TestSingleton_saysThatRegistrarsAreTooOld(t *testing.T) {
 		}
 		defer n.Close()
 		err = n.Singleton(t.Context(), "one", func(context.Context) error { return nil })
-		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "earlier releases") {
+		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "no registrar answers that grants names") {
 			t.Errorf("Singleton() = %v", err)
 		}
 		_, err = Greet.Call(t.Context(), n.Entity(Account.Name, "ann"), "")
-		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "earlier releases") {
+		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "no registrar answers that grants names") {
 			t.Errorf("a call to an entity: %v", err)
 		}
 	})

@@ -250,7 +250,7 @@ func compareActors(a, b identity.ActorID) int {
 }
 
 // report fills in the part of s that the core knows, except Degraded.
-func (c *core) report(now time.Time, s *Status) {
+func (c *core) report(s *Status) {
 	s.BusError = c.busError
 	s.Draining = c.draining
 	s.Known, _ = c.registrars.count()

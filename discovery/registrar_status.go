@@ -73,9 +73,8 @@ func (r *Registrar) status() (s Status, degraded, unsaved error) {
 	r.onLoop(func() {
 		// Only the loop writes these counters, so reading them here needs no lock.
 		s.Events, s.Evictions = r.history.last, r.history.evicted
-		now := time.Now()
-		r.core.report(now, &s)
-		why = r.core.degraded(now)
+		r.core.report(&s)
+		why = r.core.degraded(time.Now())
 	})
 	// Degraded gives one reason. The core's comes before the next two, and a bus that is down overrides all.
 	if why.Text == "" && r.gossip != nil {

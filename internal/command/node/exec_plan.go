@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -91,7 +90,13 @@ func (e *execution) parsePlan(cmd *cobra.Command) error {
 	if given("delay") && given("at") {
 		return cli.Errorf(cli.Usage, "leave out one of them", "both --delay and --at")
 	}
-	if err := cmp.Or(setOptions(cmd, plan, runopt.PlanNames...), e.plan.parseAfter(cmd, plan), e.parseOnce(cmd)); err != nil {
+	if err := setOptions(cmd, plan, runopt.PlanNames...); err != nil {
+		return err
+	}
+	if err := e.plan.parseAfter(cmd, plan); err != nil {
+		return err
+	}
+	if err := e.parseOnce(cmd); err != nil {
 		return err
 	}
 	switch {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,7 +55,7 @@ func TestKeysToken_expires(t *testing.T) {
 		run(cli.Usage, "token", dir, "alice", "--expires=")
 		stdout, stderr := run(cli.OK, "token", dir, "alice", "--expires=2d", "-o", "json")
 		var made newToken
-		if err := json.Unmarshal([]byte(stdout), &made); err != nil || !strings.Contains(stderr, "earlier releases") {
+		if err := json.Unmarshal([]byte(stdout), &made); err != nil {
 			t.Fatalf("prints %s and %s: %v", stdout, stderr, err)
 		}
 		tokens, err := keys.OpenTokens(dir)

@@ -158,7 +158,7 @@ func isNamedAt(path []ast.Node) bool {
 		switch n := path[i].(type) {
 		case *ast.CallExpr:
 			if text := nameOfNode(n.Fun); text == "Errorf" && !makesError(n) {
-				return path[i+1] == n.Args[1]
+				return len(n.Args) > 1 && path[i+1] == n.Args[1]
 			} else if isFlag(n) {
 				return true
 			}

@@ -60,7 +60,10 @@ var planNames = func() (names []string) {
 
 // parsePlan sets the options that h has, and reports whether there are any. all are the headers of the request.
 func (h *PlanHeaders) parsePlan(all http.Header, o *runopt.Options) (hasPlan bool, err error) {
-	if err := cmp.Or(checkSingle(all, planNames...), checkSingle(all, "X-Tandem-After-Any")); err != nil {
+	if err := checkSingle(all, planNames...); err != nil {
+		return false, err
+	}
+	if err := checkSingle(all, "X-Tandem-After-Any"); err != nil {
 		return false, err
 	}
 	if o.AfterAny, err = parseBool("X-Tandem-After-Any", h.AfterAny); err != nil {

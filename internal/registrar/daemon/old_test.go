@@ -84,7 +84,7 @@ func TestWithoutOld_countsAllOthers(t *testing.T) {
 		t.Errorf("got %+v, want two live registrars of three", got)
 	}
 	if got := oldRegistrars(s); len(got) != 1 {
-		t.Errorf("got %q, want only the live old one", got)
+		t.Errorf("got %v, want only the live old one", got)
 	}
 }
 
