@@ -208,8 +208,10 @@ type Endpoint struct {
 	Mailbox      *mailbox.Box        // If not nil, each run waits for its turn there.
 	Runs         *goworker.Policy    // What it declares for runs, or nil.
 	Argument     reflect.Type        // Nil if it is unknown.
-	Func         func(ctx context.Context, caller Peer, arg []byte) ([]byte, error)
-	Task         func(ctx context.Context, s *Child, arg []byte) ([]byte, error)
+
+	// Func.Serve and Task.Serve in cluster/endpoint.go set one of these. It decodes arg, and calls the user's handler.
+	Func func(ctx context.Context, caller Peer, arg []byte) ([]byte, error)
+	Task func(ctx context.Context, s *Child, arg []byte) ([]byte, error)
 }
 
 // run calls the function of e, in the turn t unless that is nil. s is nil if e has a Func and the call has no sides.

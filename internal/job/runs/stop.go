@@ -40,7 +40,7 @@ type LocalJob struct {
 	Work
 	For        string // The name of the actor that it wants, even while it waits.
 	IsCanceled bool   // It has been canceled before, or has timed out.
-	// Cancel cancels the job as the order says, and waits for its end until ctx is done.
+	// Cancel cancels the job as the order says, and waits for its end until ctx is done. See Gateway.localJob.
 	Cancel func(ctx context.Context) (hasEnded bool, err error)
 	// MayBeRun reports, after the job has ended, whether it may have started a run.
 	MayBeRun func() bool

@@ -61,7 +61,7 @@ type consumer struct {
 	now        func() process.Instant
 	maxArgs    int             // A run with larger arguments can never start on this node.
 	working    *sync.WaitGroup // Waits for the goroutine of each reserver.
-	wake       chan struct{}   // Signals that there is something to send.
+	wake       chan struct{}   // Tells exchangeAll that there is something to send.
 	isClosed   atomic.Bool     // The node takes no more runs.
 
 	mu             *sync.Mutex // The manager's lock, so that a run and its end change in one step. It guards what follows.
