@@ -337,8 +337,7 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 			return nil, err
 		}
 		resp, err = c.checkStatus(resp)
-		// After Ctrl-C, the user still needs to know which work a cancel has reached, and which may go on.
-		if p, ok := errors.AsType[*web.Problem](err); ok && isCanceled(ctx) && p.Stopped == nil && !lookup.IsUnanswered(p) {
+		if p, ok := errors.AsType[*web.Problem](err); ok && isCanceled(ctx) && !tellsOfWork(p) {
 			return nil, context.Cause(ctx)
 		}
 		return resp, err
@@ -351,6 +350,10 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	c.links.Note(resp)
 	return c.checkStatus(resp)
 }
+
+// tellsOfWork reports whether p says which work a cancel has reached, or that work may go on. A user needs that even
+// after Ctrl-C.
+func tellsOfWork(p *web.Problem) bool { return p.Stopped != nil || lookup.IsUnanswered(p) }
 
 // checkStatus returns resp if its status is 200 or 202. Otherwise it closes the body, and returns the problem in it.
 func (c *Client) checkStatus(resp *http.Response) (*http.Response, error) {
