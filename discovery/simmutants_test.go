@@ -31,7 +31,7 @@ var mutants = []mutant{
 	{"a stale snapshot is taken", "core_registry.go", "if u.Head.Seq < max(inst.log.Seq, p.head.Seq) {", "if !MUTANT && u.Head.Seq < max(inst.log.Seq, p.head.Seq) {"},
 	{"no confirmation is requested", "core_liveness.go", "case c.registrars.needsConfirmation():", "case !MUTANT && c.registrars.needsConfirmation():"},
 	{"silence counts as confirmation", "core_confirm.go", "t.deadVotes > 0 && !t.vetoed", "(MUTANT || t.deadVotes > 0) && !t.vetoed"},
-	{"evictions are never blocked", "core_liveness.go", "case c.draining:\n", "case MUTANT:\n\t\treturn \"\"\n\tcase c.draining:\n"},
+	{"evictions are never blocked", "core_liveness.go", "case c.draining:\n", "case MUTANT:\n\t\treturn f\n\tcase c.draining:\n"},
 	{"a mass failure does not suspend evictions", "core_massfailure.go", "c.massFailure = suspects > 0", "c.massFailure = !MUTANT && suspects > 0"},
 	{"no instance can refute", "core_registry.go", "inst.head.Inc = max(inst.head.Inc, h.Inc)\n", "if !MUTANT {\n\t\tinst.head.Inc = max(inst.head.Inc, h.Inc)\n\t}\n"},
 	{
