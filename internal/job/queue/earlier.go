@@ -8,8 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Records and answers of earlier releases have some facts only as texts for people. This file alone reads these texts.
-// Servers must keep them, because programs of those releases read them.
+// Records and answers of earlier releases have some facts only as texts for people. This file reads these texts, and
+// [InheritCancel] reads one more. Servers must keep them, because programs of those releases read them.
 
 const (
 	// MayHaveSucceeded ends the reason of a run that has [journal.Run].LostByTime.
