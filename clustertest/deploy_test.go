@@ -56,3 +56,37 @@ func TestDeploy_losesNoRunAndRepeatsNone(t *testing.T) {
 		}
 	})
 }
+
+func TestDeploy_runsWaitForAVersionThatIsAway(t *testing.T) {
+	t.Parallel()
+	type before struct{ Page int }
+	type after struct{ Page, DPI int }
+	const oldScan, scan = cluster.Func[before, int]("scan"), cluster.Func[after, int]("scan")
+	const added = cluster.Func[after, int]("added")
+	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
+		ctx, stop := context.WithTimeout(t.Context(), 4*time.Minute)
+		defer stop()
+		serve := func(ctx context.Context, _ after) (int, error) { return worker.JobOf(ctx).Attempt, nil }
+		old := c.Node("old")
+		scans, arg := old.Named("scans"), after{1, 300}
+		first := must.Get(c.Node("first").Spawn(ctx, "scans", scan.Serve(serve), added.Serve(serve)))
+		must.Get(must.Get(added.Queue(ctx, scans, arg, cluster.RunOptions{})).Wait(ctx))
+		must.Get(old.Spawn(ctx, "scans", oldScan.Serve(func(context.Context, before) (int, error) { return 0, nil })))
+		if err := first.Cancel(ctx, context.Canceled); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+
+		var waits []func(context.Context) (int, error)
+		for _, f := range []cluster.Func[after, int]{scan, added} {
+			waits = append(waits, must.Get(f.Queue(ctx, scans, arg, cluster.RunOptions{})).Wait)
+		}
+		time.Sleep(30 * time.Second)
+		must.Get(c.Node("second").Spawn(ctx, "scans", scan.Serve(serve), added.Serve(serve)))
+		for i, wait := range waits {
+			if attempt, err := wait(ctx); attempt != 1 || err != nil {
+				t.Errorf("run %d: got attempt %d, %v, want 1", i, attempt, err)
+			}
+		}
+	})
+}

@@ -33,7 +33,7 @@ type Mismatch struct {
 
 // A Deploy is the state of a run that some actor could not take.
 type Deploy struct {
-	Mismatched []Code    `cbor:"1,keyasint,omitempty"` // At most one for each live actor or hash.
+	Mismatched []Code    `cbor:"1,keyasint,omitempty"` // At most one for each actor or hash that is there, or may return.
 	Until      time.Time `cbor:"2,keyasint,omitzero"`  // The end of its deploy wait, once that has begun.
 	IsWaiting  bool      `cbor:"3,keyasint,omitempty"` // That end has not come.
 	Reason     string    `cbor:"4,keyasint,omitempty"` // That of the last mismatch.

@@ -61,7 +61,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	known := s.pools.lookup(subqueue.Actor)
 	pool, isDeclared := known.poolFor(subqueue.Owner, a.Waiting.Endpoint)
 	s.pools.noteGoActor(a)
-	a.Checked = a.Checked || s.pools.hasGoActor(a) && !needsOwnCheck(&a.Waiting)
+	a.Checked = a.Checked || s.hasGoActor(a) && !needsOwnCheck(&a.Waiting)
 	// Refuse a run that is malformed, that no actor would accept, or for which the queue has no room.
 	if refused := s.check(a, &pool, isDeclared); refused.Refusal != 0 {
 		return refused

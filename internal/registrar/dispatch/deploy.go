@@ -18,18 +18,11 @@ import (
 
 // During a deploy, the actors of one name run different code, and only a worker can tell whether a run fits. A run that
 // does not fit returns with a mismatch, and remembers that code. Runs with the same mismatches wait in one list, which
-// those actors skip. When no other actor is left, and the deploy wait is over, one of them gets the run a last time.
-// So it fails with the error of a worker, and the dispatcher need not store an error that may be private.
+// those actors skip. When no other code is left or may return, and the deploy wait is over, one of them gets the run a
+// last time. So it fails with the error of a worker, and the dispatcher need not store an error that may be private.
 //
 // When two actors with the same hash have returned a run, all with that hash skip it. One is not enough, because a hash
 // does not cover the settings of a machine.
-
-// An actorCode is what an actor has last said about its code.
-type actorCode struct {
-	name, node  string
-	code        queue.Code
-	isReloading bool
-}
 
 // codeKey returns the text for c in [order.Needs].
 func codeKey(c queue.Code) string {
@@ -94,12 +87,16 @@ func isLateMismatch(r queue.Return) bool { return r.Mismatch != nil && r.Mismatc
 
 // noteMismatch records m in the returned run e, and begins its deploy wait.
 func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
-	s.pools.invalidateActors()      // An actor with other code may just have started.
-	isLive := make(map[string]bool) // By hash.
+	s.pools.invalidateActors() // An actor with other code may just have started.
+	name := subqueueOf(&e.Record.Run).Actor
+	isHad := make(map[string]bool) // By the keys of actors and hashes. What the run says about other code is dropped.
+	for _, c := range s.offers.codes.goneOf(name) {
+		isHad[codeKey(c.code)], isHad[codeKey(versionOf(c.code))] = true, true
+	}
 	isOther := make(map[identity.UUID]bool)
-	for _, a := range s.pools.actorsOf(subqueueOf(&e.Record.Run).Actor) {
+	for _, a := range s.pools.actorsOf(name) {
 		isOther[a.UUID] = a.UUID != m.Code.Actor
-		isLive[s.offers.codes[a.UUID].code.Hash] = true
+		isHad[codeKey(versionOf(s.offers.codeOf(a.UUID)))] = true
 	}
 	d, added := &e.Waiting.Deploy, m.Code
 	d.Mismatched = slices.DeleteFunc(slices.Clone(d.Mismatched), func(c queue.Code) bool {
@@ -107,10 +104,10 @@ func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
 		case c.Hash != "" && c.Hash == m.Code.Hash && c.Actor != m.Code.Actor:
 			added = queue.Code{Hash: c.Hash}
 			return true
-		case c.Actor == identity.UUID{}:
-			return !isLive[c.Hash]
+		case codeKey(c) == codeKey(m.Code):
+			return true
 		}
-		return !isOther[c.Actor]
+		return !isHad[codeKey(c)] && !isOther[c.Actor]
 	})
 	d.Mismatched, d.Reason = append(d.Mismatched, added), fmt.Sprintf("%.*s", queue.MaxMismatchReason, m.Reason)
 	s.round.beginDeployWait(e.Waiting, m.Wait)
@@ -124,8 +121,32 @@ func (rd *round) beginDeployWait(w *queue.Waiting, wait time.Duration) {
 	}
 }
 
+// noteLoadedWait notes the deploy wait of e, which the term has found in the store. An outage of the servers may have
+// used it up, so it lasts until the machines have had time to return.
+func (s *queueState) noteLoadedWait(e *store.Entry) {
+	if !e.Waiting.Deploy.IsWaiting {
+		return
+	}
+	if returnBy := s.round.timeAfter(keepCode); e.Waiting.Deploy.Until.Before(returnBy) {
+		s.longerWaits[e.ID()] = returnBy
+	}
+}
+
+// endDeployWait ends the deploy wait of e, whose time has come, unless this term prolongs it.
+func (s *queueState) endDeployWait(e *store.Entry) {
+	returnBy := s.longerWaits[e.ID()]
+	delete(s.longerWaits, e.ID())
+	s.advance(e, func(w *queue.Waiting) {
+		if returnBy.After(s.round.now) {
+			w.Deploy.Until = returnBy
+		} else {
+			w.Deploy.IsWaiting = false
+		}
+	})
+}
+
 // checkDeployWaits handles the runs with a deploy wait whose endpoint all live actors refuse. No node ever gets these
-// runs, so their wait begins here, and they fail here after it.
+// runs, so their wait begins here, and they fail here after it, unless they would go on waiting without one.
 func (s *queueState) checkDeployWaits() {
 	for n, refused := range s.offers.refused {
 		_, needs := order.Split(n.endpoint)
@@ -136,11 +157,11 @@ func (s *queueState) checkDeployWaits() {
 			isDue := !k.IsOnHold && !k.IsNotDue
 			return isDue && n == need{order.Subqueue{Actor: k.Actor, Owner: k.Owner()}, k.Wanted()}
 		}
-		getsLastTry := func(a identity.ActorID) bool { return s.offers.hasMismatched(a.UUID, needs) }
+		isUnknown := needs.Mismatched == "" && !s.pools.hasHad(n)
 		switch {
 		case needs.Deploy == order.MayWait:
 			s.beginDeployWaits(s.order.List(hasNeed))
-		case needs.Deploy == order.HasWaited && !slices.ContainsFunc(s.pools.actorsOf(n.Actor), getsLastTry):
+		case needs.Deploy == order.HasWaited && isUnknown && s.offers.isRefusedForGood(n):
 			s.endAll(s.order.Extract(hasNeed), ending{state: journal.RunFailed, reason: "never begun, and its wait for a deploy is over: " + refused.why})
 		}
 	}
@@ -172,36 +193,18 @@ func (pt *poolTable) mayAwaitEndpoint(a *queue.Add) bool {
 
 // noteCode records which code the actor of w runs.
 func (ot *offerTable) noteCode(w *queue.Want) {
-	if w.Workers == 0 && w.CodeHash == "" { // It only says why runs are not taken.
-		return
-	}
-	if ot.codeOf(w.Actor.UUID) != w.Code() || ot.codes[w.Actor.UUID].isReloading != w.IsReloading {
-		ot.codes[w.Actor.UUID] = actorCode{w.Subqueue.Actor, w.Actor.Node.Name, w.Code(), w.IsReloading}
+	if ot.codes.noteWant(w) {
 		ot.offerMismatched(w.Subqueue.Actor)
 	}
 }
 
 // codeOf returns the code of an actor, as far as it is known.
-func (ot *offerTable) codeOf(actor identity.UUID) queue.Code {
-	return cmp.Or(ot.codes[actor].code, queue.Code{Actor: actor})
-}
+func (ot *offerTable) codeOf(actor identity.UUID) queue.Code { return ot.codes.of(actor).code }
 
-// noteDeclared forgets the hash of a pool that may have been reloaded. The next offer asks for it.
+// noteDeclared handles the declaration of a pool, whose code may have changed.
 func (ot *offerTable) noteDeclared(p *queue.Pool) {
-	for id, c := range ot.codes {
-		if c.name == p.Name && c.node == p.Node {
-			c.code.Hash = ""
-			ot.codes[id] = c
-		}
-	}
+	ot.codes.noteDeclared(p)
 	ot.offerMismatched(p.Name)
-}
-
-// expireCodes forgets the code of actors that are gone.
-func (ot *offerTable) expireCodes() {
-	maps.DeleteFunc(ot.codes, func(id identity.UUID, c actorCode) bool {
-		return !slices.ContainsFunc(ot.pools.actorsOf(c.name), func(a identity.ActorID) bool { return a.UUID == id })
-	})
 }
 
 // offerMismatched offers the runs with mismatches again to the actors of a name, because their code may have changed.
@@ -217,27 +220,89 @@ func (ot *offerTable) hasMismatched(actor identity.UUID, needs order.Needs) bool
 	return isMismatched(needs.Mismatched, ot.codeOf(actor))
 }
 
-// awaitsOtherCode reports whether the runs of n must not get their last try yet: their deploy wait lasts, or an actor
-// may still take them, however busy it is.
+// awaitsOtherCode reports whether the runs of n must not get their last try yet: their deploy wait lasts, an actor
+// may still take them, however busy it is, or other code may return.
 func (ot *offerTable) awaitsOtherCode(n need, needs order.Needs) bool {
-	refused := ot.refused[n]
-	return needs.Deploy == order.Waits || slices.ContainsFunc(ot.pools.actorsOf(n.Actor), func(a identity.ActorID) bool {
-		if ot.full[recipient{n.Subqueue, a.UUID}].isCordoned {
+	mayTake := func(a identity.ActorID) bool {
+		if ot.full[recipient{n.Subqueue, a.UUID}].isCordoned() {
 			return false
 		}
 		if ot.hasMismatched(a.UUID, needs) {
-			return ot.codes[a.UUID].isReloading
+			return ot.codes.of(a.UUID).isReloading
 		}
-		return refused == nil || refused.actors[a.UUID].IsZero()
-	})
+		return !ot.hasRefused(a.UUID, n)
+	}
+	return needs.Deploy == order.Waits || slices.ContainsFunc(ot.pools.actorsOf(n.Actor), mayTake) || !ot.otherCodeUntil(n).IsZero()
+}
+
+func (ot *offerTable) hasRefused(actor identity.UUID, n need) bool {
+	return ot.refused[n] != nil && !ot.refused[n].actors[actor].IsZero()
+}
+
+// otherCodeUntil returns until when the runs of n wait for code that has gone or is cordoned, or zero. Code does not count if
+// it has rejected them, or if an actor that can answer for it is there.
+func (ot *offerTable) otherCodeUntil(n need) (last time.Time) {
+	_, needs := order.Split(n.endpoint)
+	away := slices.Clone(ot.codes.goneOf(n.Actor))
+	isAnswered := make(map[string]bool) // By the keys of actors and hashes.
+	answer := func(c queue.Code) { isAnswered[codeKey(c)], isAnswered[codeKey(versionOf(c))] = true, true }
+	for _, a := range ot.pools.actorsOf(n.Actor) {
+		c, full := ot.codeOf(a.UUID), ot.full[recipient{n.Subqueue, a.UUID}]
+		if full.isCordoned() && !ot.hasRefused(a.UUID, n) {
+			away = append(away, &actorCode{code: c, until: full.cordonedSince.Add(keepCode)})
+		} else {
+			answer(c)
+		}
+	}
+	for _, c := range away {
+		if isMismatched(needs.Mismatched, c.code) {
+			answer(c.code)
+		}
+	}
+	for _, c := range away {
+		if !isAnswered[codeKey(versionOf(c.code))] && !ot.round.hasCome(c.until) && c.until.After(last) {
+			last = c.until
+		}
+	}
+	return last
+}
+
+// isRefusedForGood reports whether all live actors have refused n for refusalTimeout, and no other may bring its endpoint.
+func (ot *offerTable) isRefusedForGood(n need) bool {
+	return ot.round.now.Sub(ot.refused[n].since) >= refusalTimeout && !ot.mayRegainEndpoint(n)
+}
+
+// mayRegainEndpoint reports whether code that is away may have the endpoint of n, although no actor is known to have had
+// it. A pool would have declared it, but a Go actor declares nothing.
+func (ot *offerTable) mayRegainEndpoint(n need) bool {
+	return ot.pools.lookup(n.Actor).Variants == nil && !ot.otherCodeUntil(n).IsZero()
+}
+
+// returnBy returns until when the runs of n, which the live actors refuse, are spared for code that is away. It is zero
+// for runs that do not fail then.
+func (ot *offerTable) returnBy(n need) time.Time {
+	_, needs := order.Split(n.endpoint)
+	getsLastTry := slices.ContainsFunc(ot.pools.actorsOf(n.Actor), func(a identity.ActorID) bool { return ot.hasMismatched(a.UUID, needs) })
+	if getsLastTry || !ot.pools.hasHad(n) && ot.mayRegainEndpoint(n) {
+		return ot.otherCodeUntil(n)
+	}
+	return time.Time{}
 }
 
 // whyMismatched is also shown to clients who may not read errors. The reason of the run has that of the worker.
 const whyMismatched = "the code there does not fit its arguments, or lacks its task"
 
-// withDeployWait adds to w until when its run waits for a deploy, if no machine takes it. w may be nil.
-func withDeployWait(w *journal.Wait, until time.Time) *journal.Wait {
-	if w != nil && w.Cause == journal.WaitNoPool && !until.IsZero() {
+// withDeployWait adds to w until when its run waits for a deploy, if no machine takes it. until is the end of its own
+// deploy wait, and returnBy that of the wait for code that is away. w may be nil.
+func withDeployWait(w *journal.Wait, until, returnBy time.Time) *journal.Wait {
+	if w == nil || w.Cause != journal.WaitNoPool {
+		return w
+	}
+	if returnBy.After(until) {
+		until = returnBy
+		w.Text += "; a machine with other code is starting, or may return"
+	}
+	if !until.IsZero() {
 		w.Text = fmt.Sprintf("it waits for a deploy until %s, because %s", until.UTC().Format(time.RFC3339), w.Text)
 	}
 	return w

@@ -84,9 +84,10 @@ func TestDeploy_Q28RestoresARunThatCountedAsRunning(t *testing.T) {
 func TestDeploy_Q29PutsOffTheLastTry(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, id := w.join("a", "job"), w.add()
-		w.ask(mismatches(w.takes(a, id)[0], queue.Mismatch{Wait: time.Minute}))
+		w.ask(mismatches(w.takes(a, id)[0], queue.Mismatch{Wait: 2 * keepCode}))
 		w.newTerm()
-		w.pass(58 * time.Second)
+		w.pass(time.Second)
+		w.pass(2*keepCode - 3*time.Second)
 		w.takes(a)
 		w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "it waits for a deploy until"})
 		w.pass(3 * time.Second)
@@ -109,7 +110,7 @@ func TestDeploy_Q29AdmitsAnUnknownFunctionForItsTime(t *testing.T) {
 		}
 		refuse(19)
 		w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "because no machine with the pool farm takes it: it lacks new"})
-		refuse(6)
+		refuse(6 + int(refusalTimeout/time.Second))
 		w.is(journal.RunFailed, id)
 	})
 }

@@ -59,7 +59,7 @@
 //	    large one, unless the requests of assigned runs take more than half of the room.
 //	Q10 A run is accepted only for a name that the cluster has had, or that an
 //	    operator has declared. It waits for an actor that takes it, and fails only
-//	    if none has ever had its endpoint.
+//	    if none has ever had its endpoint, and no Go actor that may have it is away.
 //	Q11 A run is lost when package detector says so, whether it was queued or not. A
 //	    renewal is confirmed only while the term lasts, and never for a run that is over.
 //	Q12 A run whose node has been silent for 15 minutes does not count for the limit
@@ -96,10 +96,12 @@
 //	Q27 The cancel of a chain reaches all that follows a step or descends from it, and all
 //	    that a step still waits for. No step begins after it, even if any end would do.
 //	Q28 A run that does not fit the code of an actor returns without an attempt. That code
-//	    gets it again only when no live actor is left that may take it, and then fails it.
-//	    Two actors with the same hash of their code answer for all that have it.
+//	    gets it again only when no other code may take it, and then fails it. Code that
+//	    has gone or is cordoned counts for five minutes, also in a new term, and so does
+//	    a pool that loads. Two actors with the same hash answer for all that have it.
 //	Q29 A deploy wait puts off that failure, and admits an unknown function. It counts from
-//	    the first mismatch, or from when all actors have refused the endpoint.
+//	    the first mismatch, or from when all actors have refused the endpoint. It never
+//	    hastens a failure, and lasts at least five minutes into a new term.
 //	Q30 A run whose job snoozes waits again, and so does a drained one that has asked for
 //	    that. Neither uses up a retry or prolongs later pauses, and a cancel prevents both.
 //	Q31 A start that is unique while it waits gets only a run that no node has. Otherwise
@@ -158,6 +160,7 @@
 //	partTable        parts.go       the pieces of large requests
 //	poolTable        pools*.go      what pools have declared, and which actors are alive
 //	offerTable       offer.go       which actors know of ready runs, and which refuse them
+//	codeTable        deploy_codes.go  which code the actors run, and have lately run
 //	prefetchTable    node_prefetch.go  the runs that wait at nodes for workers
 //	batchTable       batches.go     pauses, limits and sizes of batches
 //	readerTable      await.go       clients that wait for a run to begin; unattended.go notices when they leave

@@ -82,6 +82,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 	}
 	// Recheck the dependencies of waiting runs.
 	s.waits.poll()
+	s.offers.codes.save()
 	s.offers.checkRefusals(s.endAll)
 	s.checkDeployWaits()
 	s.cancelUnattended()
@@ -94,7 +95,6 @@ func (s *queueState) maintain(ctx context.Context) error {
 		s.parts.expire()
 		s.batches.expire()
 		s.pools.expire()
-		s.offers.expireCodes()
 		// Markers are stored cancels that forbid new runs.
 		s.markers.expire()
 		if hasLeftParts := s.retries.expire(); hasLeftParts {

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -37,14 +38,16 @@ type offerTable struct {
 	refused      map[need]*refusals
 	backlogSince map[order.Subqueue]time.Time // Since when actors have left offered runs of a subqueue waiting.
 	full         map[recipient]fullReport
-	codes        map[identity.UUID]actorCode // For the actors that have a hash, or have ever reloaded.
+	codes        *codeTable
 }
 
 // A fullReport is the latest word of a node that it takes no further run.
 type fullReport struct {
-	at         time.Time
-	isCordoned bool // Otherwise it is at a limit.
+	at            time.Time
+	cordonedSince time.Time // The first of its reports of a cordon. Zero if it is at a limit.
 }
+
+func (r fullReport) isCordoned() bool { return !r.cordonedSince.IsZero() }
 
 // newOfferTable returns an empty table, which tracks which actors were told about runs that are ready to start, and why
 // they do not take them.
@@ -56,7 +59,7 @@ func newOfferTable(rd *round, o *order.Machine, health *order.Health, pools *poo
 		refused:      make(map[need]*refusals),
 		backlogSince: make(map[order.Subqueue]time.Time),
 		full:         make(map[recipient]fullReport),
-		codes:        make(map[identity.UUID]actorCode),
+		codes:        newCodeTable(rd, pools),
 	}
 }
 
@@ -201,7 +204,11 @@ func (ot *offerTable) noteWant(w *queue.Want, isDone bool) {
 		delete(ot.backlogSince, subqueue)
 	}
 	if w.IsFull {
-		ot.full[recipient{subqueue, w.Actor.UUID}] = fullReport{ot.round.now, w.IsCordoned}
+		to, report := recipient{subqueue, w.Actor.UUID}, fullReport{at: ot.round.now}
+		if w.IsCordoned {
+			report.cordonedSince = cmp.Or(ot.full[to].cordonedSince, ot.round.now)
+		}
+		ot.full[to] = report
 	} else if w.Workers > 0 {
 		// The node has free workers again.
 		delete(ot.full, recipient{subqueue, w.Actor.UUID})
@@ -234,7 +241,7 @@ func (ot *offerTable) checkRefusals(endAll func([]identity.UUID, ending) *bulkCh
 			refused.since = time.Time{}
 		case refused.since.IsZero() || ot.pools.isLoading(n.Actor):
 			refused.since = ot.round.now
-		case ot.round.now.Sub(refused.since) >= refusalTimeout && ot.pools.mayBeTypo(n.Actor, n.endpoint):
+		case ot.pools.mayBeTypo(n.Actor, n.endpoint) && ot.isRefusedForGood(n):
 			ids := ot.order.Extract(func(k *order.Kind) bool {
 				hasNeed := k.Actor == n.Actor && k.Endpoint == n.endpoint && k.Owner() == n.Owner
 				isDue := !k.IsOnHold && !k.IsNotDue

@@ -43,8 +43,10 @@ type poolTable struct {
 
 	actors    map[string][]identity.ActorID // By name.
 	takers    map[identity.NodeID]bool
+	nodeNames map[string]bool // Those of takers.
 	proxy     identity.NodeID // It takes the runs for nodes that take none. Zero if no node takes any.
-	refreshed time.Time       // When the three fields above were set.
+	refreshed time.Time       // When the fields above were set.
+	refreshes int             // How often.
 }
 
 func newPoolTable(cfg *Config, rd *round, o *order.Machine) *poolTable {
@@ -68,6 +70,8 @@ type nameData struct {
 	Variants   []variant `cbor:"32,keyasint,omitempty"` // The oldest first.
 	// Exists says for the endpoints of accepted runs whether any actor is known to have had them.
 	Exists map[string]bool `cbor:"33,keyasint,omitempty"`
+	// Codes has the code that the actors run, or have lately run. A zero Code stands for any. Release 0.6.0 drops them.
+	Codes []queue.Code `cbor:"34,keyasint,omitempty"`
 }
 
 // A variant is the last declaration of the pools that have the same name, endpoints and allowed owners.
@@ -182,6 +186,13 @@ func (pt *poolTable) mayBeTypo(name, endpoint string) bool {
 	return isNoted && !exists && !lease.IsEntity(name) // A host does not know the endpoints of its entities.
 }
 
+// hasHad reports whether an actor is known to have had the endpoint of n.
+func (pt *poolTable) hasHad(n need) bool {
+	endpoint, _ := order.Split(n.endpoint)
+	_, isDeclared := pt.names[n.Actor].poolFor(n.Owner, endpoint)
+	return isDeclared || pt.names[n.Actor].Exists[endpoint]
+}
+
 // lookup returns what has been declared for a name. It is zero for an unknown name.
 func (pt *poolTable) lookup(name string) nameData { return pt.names[name].nameData }
 
@@ -288,6 +299,7 @@ func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	pool, isDeclared := pt.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)
 	// A pool declared this endpoint, and allows the owner.
 	if isDeclared {
+		pt.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, true) // The first tick may come during a rollback.
 		return refused
 	}
 	switch {

@@ -8,7 +8,7 @@ import (
 )
 
 // Unlike a pool, a Go actor declares no endpoints to the queue, so a node must check its runs. But its endpoints never
-// change, and it admits all owners. So one check holds for as long as the actor lives.
+// change, and it admits all owners. So one check holds for as long as the actor lives, or may return.
 
 // maxGoEndpoints is how many checks a leader term remembers. At the limit, it forgets all of them.
 const maxGoEndpoints = 16384
@@ -32,11 +32,12 @@ func (pt *poolTable) noteGoActor(a *queue.Add) {
 	pt.goActors[e] = a.GoActor
 }
 
-// hasGoActor reports whether a live Go actor is known to have the endpoint of a.
-func (pt *poolTable) hasGoActor(a *queue.Add) bool {
+// hasGoActor reports whether a Go actor is known to have the endpoint of a. It is alive, or may return.
+func (s *queueState) hasGoActor(a *queue.Add) bool {
 	e := goEndpointOf(a)
-	id, ok := pt.goActors[e]
-	return ok && slices.ContainsFunc(pt.actorsOf(e.actor), func(live identity.ActorID) bool { return live.UUID == id })
+	id, ok := s.pools.goActors[e]
+	isIt := func(live identity.ActorID) bool { return live.UUID == id }
+	return ok && (slices.ContainsFunc(s.pools.actorsOf(e.actor), isIt) || s.offers.codes.hasLeft(id))
 }
 
 // needsOwnCheck reports whether a node may refuse a run although it has accepted others of that endpoint. Only the node

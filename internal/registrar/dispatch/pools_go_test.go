@@ -7,7 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
-func TestName_Q10OneCheckHoldsWhileAGoActorLives(t *testing.T) {
+func TestName_Q10OneCheckHoldsWhileAGoActorLivesOrMayReturn(t *testing.T) {
 	inWorld(t, func(w *world) {
 		old := w.join("old")
 		w.add(checked) // Its node may not have answered.
@@ -19,6 +19,8 @@ func TestName_Q10OneCheckHoldsWhileAGoActorLives(t *testing.T) {
 		w.expect(queue.AskNode, start(func(a *queue.Add) { a.Waiting.Limits = &queue.Limits{LostAfter: time.Minute} }))
 		w.join("new")
 		w.leave(old)
+		w.add() // It may return.
+		w.pass(keepCode)
 		w.expect(queue.AskNode, start())
 	})
 }

@@ -19,15 +19,24 @@ func (pt *poolTable) refreshActors() {
 	pt.takers = pt.cfg.Takers()
 	pt.proxy = identity.NodeID{}
 	pt.refreshed = pt.round.now
-	hasQueue := func(name string) bool { return name != "" && (pt.isKnown(name) || pt.order.Waiting(name) > 0) }
-	for _, a := range pt.cfg.Actors(func(a identity.ActorID) bool { return hasQueue(a.Name) || hasQueue(actorname.HostedQueue(a.Name)) }) {
+	pt.refreshes++
+	for _, a := range pt.cfg.Actors(func(a identity.ActorID) bool {
+		return pt.hasQueue(a.Name) || pt.hasQueue(actorname.HostedQueue(a.Name))
+	}) {
 		pt.actors[a.Name] = append(pt.actors[a.Name], a)
 	}
+	pt.nodeNames = make(map[string]bool, len(pt.takers))
 	for node, takes := range pt.takers {
+		pt.nodeNames[node.Name] = true
 		if takes && (pt.proxy == identity.NodeID{} || slices.Compare(node.UUID[:], pt.proxy.UUID[:]) < 0) {
 			pt.proxy = node
 		}
 	}
+}
+
+// hasQueue reports whether the live actors of a name matter to the queue.
+func (pt *poolTable) hasQueue(name string) bool {
+	return name != "" && (pt.isKnown(name) || pt.order.Waiting(name) > 0)
 }
 
 // actorsOf returns the live actors with a name that is known, or for which runs wait. For the queue of a kind, these are
@@ -45,6 +54,9 @@ func (pt *poolTable) isAnswering(node identity.NodeID) bool {
 	_, isKnown := pt.takers[node]
 	return isKnown
 }
+
+// hasAnsweringNode reports whether a node with that name is answering.
+func (pt *poolTable) hasAnsweringNode(name string) bool { return pt.nodeNames[name] }
 
 // takerFor returns the node that takes the runs for the actors of node, or zero if there is none. A program that only
 // hosts actors takes no runs itself, so another node takes them and calls these actors.

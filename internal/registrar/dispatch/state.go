@@ -35,6 +35,8 @@ type queueState struct {
 	maintenance maintenance
 	warned      bool          // The log has said that the queue is in temporary storage.
 	holdNotes   []*store.Note // The holds that the store had for this term to finish.
+	// longerWaits has the new ends of the deploy waits that would end too soon after the start of this term, by run.
+	longerWaits map[identity.UUID]time.Time
 
 	keys      *keyTable        // Idempotency keys.
 	pools     *poolTable       // Which actors take which runs.
@@ -65,6 +67,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s := &queueState{
 		cfg: cfg, round: &round{store: plainTerm{term}, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
+		longerWaits: make(map[identity.UUID]time.Time),
 	}
 	s.spans = newCancelSpans(cfg)
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
@@ -108,6 +111,7 @@ func (s *queueState) load(ctx context.Context) error {
 	// unfinished cancels of whole trees of runs.
 	s.resumeRetries()
 	s.resumeTrees()
+	s.offers.codes.load()
 	// Clients that were attached to waiting runs get time to reconnect.
 	s.readers.grantGrace()
 	// A group runs one run at a time. Its last run may just have been lost, with processes that are still dying. The
@@ -166,6 +170,7 @@ func (s *queueState) adopt(e *store.Entry) {
 		s.track(e)
 	// Waiting holds the request, without which no node could start the run.
 	case e.Waiting != nil:
+		s.noteLoadedWait(e)
 		s.enqueue(e)
 	}
 }

@@ -46,7 +46,7 @@ func (s *queueState) wake(e *store.Entry) {
 			s.end(e, expired)
 		}
 	case w.Deploy.IsWaiting && s.round.hasCome(w.Deploy.Until):
-		s.advance(e, func(w *queue.Waiting) { w.Deploy.IsWaiting = false })
+		s.endDeployWait(e)
 	case w.IsDelayed && s.round.hasCome(s.alarms.endOfDelay(e)):
 		hasOther := slices.ContainsFunc(s.pools.actorsOf(subqueueOf(r).Actor), func(a identity.ActorID) bool { return a.Node.Name != w.Avoid })
 		// advance stores the change, and queues the run again.

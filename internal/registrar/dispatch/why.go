@@ -87,6 +87,8 @@ type supply struct {
 
 	mayLackActors bool // The registrar may not know all actors.
 	isBacklogged  bool // They have left offered runs waiting for busyAfter.
+
+	returnBy time.Time // Until when the runs wait for code that is away, or zero.
 }
 
 // decideWait explains why a due run does not start, or returns nil if the cause is unknown. Obstacles in its batch or
@@ -107,7 +109,7 @@ func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	case o.Group != "":
 		return nil
 	}
-	return withDeployWait(s.wait(run.Subqueue.Actor), run.DeployUntil)
+	return withDeployWait(s.wait(run.Subqueue.Actor), run.DeployUntil, s.returnBy)
 }
 
 // wait explains why a run that needs only a worker of pool does not get one. It returns nil rather than guess: a
@@ -171,6 +173,9 @@ func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
 	// and has the time of each rejection.
 	since, refused := ot.backlogSince[n.Subqueue], ot.refused[n]
 	result := supply{mayLackActors: mayLackActors, isBacklogged: !since.IsZero() && ot.round.now.Sub(since) >= busyAfter}
+	if len(ot.pools.actorsOf(n.Actor)) > 0 { // Otherwise that time stands still.
+		result.returnBy = ot.returnBy(n)
+	}
 	// n.endpoint encodes the endpoint's name together with further requirements, such as a node to avoid.
 	_, needs := order.Split(n.endpoint)
 	for _, a := range ot.pools.actorsOf(n.Actor) {
@@ -180,10 +185,10 @@ func (ot *offerTable) supplyOf(n need, mayLackActors bool) supply {
 		case ot.hasMismatched(a.UUID, needs):
 			result.refusing++
 			result.refusal = whyMismatched
-		case refused != nil && !refused.actors[a.UUID].IsZero():
+		case ot.hasRefused(a.UUID, n):
 			result.refusing++
 			result.refusal = refused.why
-		case ot.full[recipient{n.Subqueue, a.UUID}].isCordoned:
+		case ot.full[recipient{n.Subqueue, a.UUID}].isCordoned():
 			result.cordoned++
 		// A retry avoids the node where it failed. A suspect node fails much more often than others.
 		case needs.Avoid != "" && needs.Avoid == a.Node.Name, ot.health.IsSuspect(n.Subqueue, a.Node):
