@@ -9,8 +9,8 @@ import (
 
 // StoreEnds commits the final records of runs of node, which need not have been queued. It splits them into messages
 // that fit the bus, each with at least one record, and returns how many leading records are stored. After an error, the
-// call may safely be repeated.
-func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []journal.RunRecord) (stored int, err error) {
+// call may safely be repeated. requeues has the requests of the runs that have snoozed, and may be nil.
+func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []journal.RunRecord, requeues map[identity.UUID]*Requeue) (stored int, err error) {
 	for stored < len(ends) {
 		// An Exchange is a node's report to the dispatcher. The records take at most half a message, as a margin.
 		x := Exchange{Node: node}
@@ -18,10 +18,11 @@ func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []jou
 		for _, end := range ends[stored:] {
 			// Trim the record to the limits of the history and of a message.
 			c.Fit(&end)
-			if room -= end.Size(); room < 0 && len(x.Ended) > 0 {
+			requeue := requeues[end.Run.ID]
+			if room -= EndSize(&end, requeue); room < 0 && len(x.Ended) > 0 {
 				break
 			}
-			x.Ended = append(x.Ended, end)
+			x.AddEnd(end, requeue)
 		}
 		if _, err := c.Ask(ctx, &x); err != nil {
 			return stored, err
@@ -29,4 +30,20 @@ func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []jou
 		stored += len(x.Ended)
 	}
 	return stored, nil
+}
+
+// EndSize returns roughly how many bytes [Exchange.AddEnd] adds.
+func EndSize(end *journal.RunRecord, requeue *Requeue) int {
+	if requeue == nil {
+		return end.Size()
+	}
+	return 2*end.Size() + len(requeue.Waiting.Request)
+}
+
+// AddEnd adds the end of an attempt to x. requeue is nil unless the run is to wait again without a retry.
+func (x *Exchange) AddEnd(end journal.RunRecord, requeue *Requeue) {
+	x.Ended = append(x.Ended, end)
+	if requeue != nil {
+		x.Requeues = append(x.Requeues, *requeue)
+	}
 }

@@ -201,13 +201,14 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	// Trim the record to the limits of the history and of one message.
 	c.dispatcher.Fit(&record)
-	c.outbox.addEnd(record)
+	requeue := taken.takeRequeue()
+	c.outbox.addEnd(record, requeue)
 	if record.Size() > maxEndSize && !record.Run.MayRetry() {
 		c.node.Journal().Report(record)
 		// The flags say that this copy lacks the arguments, the result and the output.
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}
-	c.ended = append(c.ended, ended{record: record, reserver: taken.reserver, requeue: taken.takeRequeue()})
+	c.ended = append(c.ended, ended{record: record, reserver: taken.reserver, requeue: requeue})
 	c.prefetch.noteEnd(taken, record.Run.State)
 	chans.Signal(c.wake)
 }
@@ -218,11 +219,11 @@ func (c *consumer) forbidRetry(id identity.UUID, why error) {
 	for i := range c.ended {
 		if end := &c.ended[i].record; end.Run.ID == id && !end.NoRetry {
 			end.NoRetry = true
-			c.outbox.addEnd(*end)
 			// The end of a run that has snoozed names no canceller, so the dispatcher must.
 			if by, ok := errors.AsType[*cluster.Canceled](why); ok && c.ended[i].requeue != nil {
 				c.ended[i].requeue.Cancel = &queue.Cancel{Run: id, By: by.Origin().Canceller, Reason: by.Origin().Reason(), Wave: by.Wave, Span: by.Span}
 			}
+			c.outbox.addEnd(*end, c.ended[i].requeue)
 		}
 	}
 }

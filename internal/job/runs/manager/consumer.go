@@ -313,13 +313,10 @@ func (c *consumer) nextRequest(room int) *request {
 	// busy counts the runs that each pool will have once this request has delivered its ends.
 	busy := maps.Clone(c.busy)
 	for _, e := range c.ended {
-		if room -= e.size(); room < 0 && len(req.Ended) > 0 {
+		if room -= queue.EndSize(&e.record, e.requeue); room < 0 && len(req.Ended) > 0 {
 			break
 		}
-		req.Ended = append(req.Ended, e.record)
-		if e.requeue != nil {
-			req.Requeues = append(req.Requeues, *e.requeue)
-		}
+		req.AddEnd(e.record, e.requeue)
 		busy[e.reserver.pool]--
 	}
 	if !c.hasLostAnswer {

@@ -11,7 +11,8 @@
 //	R9  An end is stored before a client is told. If that fails, the client is
 //	    asked to store it. Workers never wait for that.
 //	R10 With a state directory, a run is noted there before its work begins.
-//	R11 Its end stays there until the store has the whole record.
+//	R11 Its end stays there until the store has the whole record. A snooze stays
+//	    with its request, so that a successor can queue the run again.
 //	R12 A lease counts from when its last confirmed request was sent. It ends at
 //	    once if the store has an end for the run, and nothing revives it.
 //	R13 A run whose assignment is no longer new begins only if the dispatcher

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -21,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
+	"github.com/tandem-actors/tandem/worker"
 )
 
 // A world has a node that works and keeps runs, and another for clients. Its time is virtual.
@@ -77,6 +79,9 @@ var endpoints = []cluster.Endpoint{
 	}),
 	cluster.Func[int, int]("sleep").Serve(func(ctx context.Context, n int) (int, error) { return n, pause(ctx, time.Duration(n)*time.Second) }),
 	cluster.Func[int, string]("fill").Serve(func(_ context.Context, n int) (string, error) { return strings.Repeat("x", n), nil }),
+	cluster.Func[int, int]("snooze").Serve(func(ctx context.Context, n int) (int, error) {
+		return 0, cmp.Or(pause(ctx, time.Duration(n)*time.Second), worker.Snooze(time.Minute))
+	}),
 	cluster.Func[int, int]("full").Serve(func(context.Context, int) (int, error) { return 0, cluster.ErrBusy }),
 }
 

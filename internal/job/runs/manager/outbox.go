@@ -114,14 +114,14 @@ func (o *outbox) hasRoom() bool { return o.notes.Size() < o.maxSize }
 // Without a state directory (o.notes) and a lease, there is nothing to keep.
 //
 // The caller must queue the record for sending before it releases o.mu, because a record that is not waiting to be sent
-// counts as stored.
-func (o *outbox) addEnd(record journal.RunRecord) {
+// counts as stored. requeue is nil unless the run has snoozed.
+func (o *outbox) addEnd(record journal.RunRecord, requeue *queue.Requeue) {
 	if o.notes == nil && !o.leases.has(record.Run.ID) {
 		return
 	}
 	end := new(pendingEnd)
 	if o.notes != nil {
-		o.notes.End(&record)
+		o.notes.End(&record, requeue)
 		end.record = record
 	}
 	o.ends[record.Run.ID] = end
@@ -160,7 +160,7 @@ func (o *outbox) watchEnds(ctx context.Context) {
 		}
 		resend := o.releaseStored()
 		// stored is how many ends, from the first on, reached the store. The next round repeats the others.
-		stored, _ := o.dispatcher.StoreEnds(ctx, o.node.ID().Node, resend)
+		stored, _ := o.dispatcher.StoreEnds(ctx, o.node.ID().Node, resend, nil)
 		o.mu.Lock()
 		for _, end := range resend[:stored] {
 			// While the lock was free, the end may have been released, or replaced by a newer one.

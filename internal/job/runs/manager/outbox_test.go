@@ -3,6 +3,7 @@
 package manager
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/internal/job/runs/succession"
@@ -104,7 +106,7 @@ func TestNotes_R11_keepEndsThatTheJournalHasDropped(t *testing.T) {
 		result := make([]byte, journal.MaxRecordResult)
 		w.manager.mu.Lock()
 		for range ends {
-			w.manager.outbox.addEnd(journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
+			w.manager.outbox.addEnd(journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result}, nil)
 		}
 		w.manager.mu.Unlock()
 		d.heard()
@@ -203,7 +205,7 @@ func TestNotes_stopTheTakingOfRunsWhenFull(t *testing.T) {
 		d := w.emptyQueue()
 		result := make([]byte, journal.MaxRecordResult)
 		for w.manager.outbox.notes.Size() < minNotes {
-			w.manager.outbox.notes.End(&journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
+			w.manager.outbox.notes.End(&journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result}, nil)
 		}
 		w.expectFull(d)
 	})
@@ -217,6 +219,29 @@ func TestManager_probesNoStoreWithoutNotesOrLeases(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		if got := d.asked(); len(got) > 0 {
 			w.Errorf("the dispatcher gets %+v", got)
+		}
+	})
+}
+
+func TestNotes_R11_letASuccessorQueueASnoozedRunAgain(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		d := w.offerSpec(job.Spec{Endpoint: "snooze", Arg: []byte("20")}, func(*dispatcher) {})
+		d.heard()
+		d.change(func() { d.isAway = true })
+		time.Sleep(time.Minute)
+		left := onDisk()
+		d.change(func() { d.isAway = false })
+		successor := &dispatcher{Bus: d.Bus}
+		_, err := (&queue.Client{Bus: successor}).StoreEnds(w.Context(), left.Node, left.Ends, left.Requeues)
+		w.must(err)
+		asked := successor.asked()
+		x, _ := asked[len(asked)-1].(*queue.Exchange)
+		if x == nil || len(x.Requeues) != 1 || !queue.IsSnooze(&x.Ended[0]) {
+			w.Fatalf("the successor sends %+v, want the snooze and its request", x)
+		}
+		if got := x.Requeues[0].Waiting.Request; !bytes.Equal(got, d.waiting.Request) {
+			w.Errorf("the request is %q, want %q", got, d.waiting.Request)
 		}
 	})
 }

@@ -92,7 +92,7 @@ func (m *Manager) report(r *run) {
 	// The journal may drop the record under load. The outbox then resends it to the dispatcher, so it must fit into one
 	// message.
 	m.dispatcher.Fit(&record)
-	m.outbox.addEnd(record)
+	m.outbox.addEnd(record, nil)
 }
 
 // reportBegin tells the registrars that r has begun. For a run from the queue it waits a moment first: they know its

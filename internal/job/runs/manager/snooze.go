@@ -83,11 +83,3 @@ func (a *assignment) takeRequeue() (q *queue.Requeue) {
 	a.waiting.Request = nil
 	return q
 }
-
-// size returns roughly how many bytes e adds to an exchange.
-func (e *ended) size() int {
-	if e.requeue == nil {
-		return e.record.Size()
-	}
-	return 2*e.record.Size() + len(e.requeue.Waiting.Request)
-}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/trust/provenance"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -78,6 +79,7 @@ type Left struct {
 	// (N4).
 	IsComplete bool
 	Ends       []journal.RunRecord
+	Requeues   map[identity.UUID]*queue.Requeue     // For those of Ends that are snoozes.
 	Begun      map[identity.UUID]*journal.RunRecord // The runs without an end, as [File.Begin] has got them.
 
 	path    string
@@ -166,6 +168,7 @@ func statCurrent(disk *os.File) (fs.FileInfo, error) {
 // reboot may have lost writes.
 func (c *content) leftAt(here provenance.Provenance) *Left {
 	left := &Left{Author: c.Author, Fate: provenance.FateOf(c.Provenance, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
+	left.Requeues = make(map[identity.UUID]*queue.Requeue)
 	if c.hasStopped {
 		left.Fate = provenance.Exited
 	}
@@ -175,6 +178,9 @@ func (c *content) leftAt(here provenance.Provenance) *Left {
 			left.Ends = append(left.Ends, *n.Record)
 		} else {
 			left.Begun[id] = n.Record
+		}
+		if n.Requeue != nil {
+			left.Requeues[id] = n.Requeue
 		}
 	}
 	return left

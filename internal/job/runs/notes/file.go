@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -64,9 +65,10 @@ func (f *File) Begin(run identity.UUID, record *journal.RunRecord) {
 	f.add(note{Kind: begun, Run: run, Record: record})
 }
 
-// End notes the final record of a run. The note is written and synced in the background.
-func (f *File) End(record *journal.RunRecord) {
-	f.add(note{Kind: ended, Run: record.Run.ID, Record: record})
+// End notes the final record of a run. requeue is nil unless the run has snoozed. The note is written and synced in the
+// background.
+func (f *File) End(record *journal.RunRecord, requeue *queue.Requeue) {
+	f.add(note{Kind: ended, Run: record.Run.ID, Record: record, Requeue: requeue})
 }
 
 // Forget drops a run whose end the store has, or whose work has not begun after all. It does not wait.

@@ -41,6 +41,8 @@ type note struct {
 	Kind   kind               `cbor:"1,keyasint"`
 	Run    identity.UUID      `cbor:"2,keyasint,omitzero"`
 	Record *journal.RunRecord `cbor:"3,keyasint,omitempty"`
+	// Requeue belongs to a Record with a snooze. The store may no longer have the request of that run.
+	Requeue *queue.Requeue `cbor:"4,keyasint,omitempty"`
 
 	needsSync bool // Even without a record.
 }

@@ -48,10 +48,10 @@ func TestFile_N5_staysSmallAndLocked(t *testing.T) {
 	path := t.TempDir()
 	f := create(dirAt(path))
 	f.Begin(identity.New(), nil)
-	f.End(endOf(3))
+	f.End(endOf(3), nil)
 	for range 100 {
 		end := endOf(100 << 10)
-		f.End(end)
+		f.End(end, nil)
 		f.Forget(end.Run.ID)
 		f.AwaitWrite(t.Context())
 		if found := dirAt(path).Scan(); len(found) > 0 {
@@ -77,7 +77,7 @@ func TestFile_syncsAnEndAtOnce(t *testing.T) {
 		defer f.Close(Settled)
 		syncs.Store(0)
 		for range 10 {
-			f.End(endOf(1))
+			f.End(endOf(1), nil)
 			synctest.Wait()
 		}
 		first := syncs.Load()
@@ -99,7 +99,7 @@ func TestFile_ofABusyNodeSyncsOnlyWhatTheStoreLacks(t *testing.T) {
 		syncsBeside := func(runs int) int32 {
 			for range runs {
 				end := endOf(1)
-				f.End(end)
+				f.End(end, nil)
 				time.Sleep(syncPause / 20)
 				f.Forget(end.Run.ID)
 			}
@@ -110,7 +110,7 @@ func TestFile_ofABusyNodeSyncsOnlyWhatTheStoreLacks(t *testing.T) {
 		if n := syncsBeside(100); n != 0 {
 			t.Errorf("%d syncs while the store keeps up", n)
 		}
-		f.End(endOf(2))
+		f.End(endOf(2), nil)
 		if n := syncsBeside(20); n != 1 {
 			t.Errorf("%d syncs within the pause for an end that the store lacks, want 1", n)
 		}
@@ -133,7 +133,7 @@ func TestFile_N1_outlastsAFullDisk(t *testing.T) {
 			f := create(d)
 			isFull.Store(true)
 			f.Begin(identity.New(), nil)
-			f.End(endOf(1))
+			f.End(endOf(1), nil)
 			f.AwaitWrite(t.Context()) // The work goes on.
 			synctest.Wait()
 			isFull.Store(!getsRoom)
@@ -151,7 +151,7 @@ func TestDir_N3_aCopyProvesOnlyItsEnds(t *testing.T) {
 	original := t.TempDir()
 	copied, linked := t.TempDir(), t.TempDir()
 	f := create(dirAt(original))
-	f.End(endOf(1))
+	f.End(endOf(1), nil)
 	f.AwaitWrite(t.Context())
 	os.CopyFS(copied, os.DirFS(original))
 	os.Link(f.path, filepath.Join(linked, filepath.Base(f.path)))
@@ -171,7 +171,7 @@ func TestDir_N4_onlyAnOrderlyStopIsCompleteAfterAReboot(t *testing.T) {
 		before := dirAt(t.TempDir())
 		before.machine = provenance.Machine{Boot: "1", Board: "b"}
 		f := create(before)
-		f.End(endOf(1))
+		f.End(endOf(1), nil)
 		f.Close(parting)
 		after := dirAt(before.cfg.Path)
 		after.machine = provenance.Machine{Boot: "2", Board: "b"}

@@ -35,7 +35,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		s.discard(p)
 		return nil
 	}
-	stored, err := q.StoreEnds(ctx, p.Node, p.Ends[p.delivered:])
+	stored, err := q.StoreEnds(ctx, p.Node, p.Ends[p.delivered:], p.Requeues)
 	p.delivered += stored
 	if err != nil {
 		return fmt.Errorf("deliver its ends: %w", err)
@@ -127,7 +127,7 @@ func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identi
 	}
 	if err == nil {
 		// The store may never have heard of the runs that p started without the queue, so these get explicit ends.
-		_, err = q.StoreEnds(ctx, p.Node, p.unqueued())
+		_, err = q.StoreEnds(ctx, p.Node, p.unqueued(), nil)
 	}
 	if err != nil {
 		return fmt.Errorf("report its end: %w", err)

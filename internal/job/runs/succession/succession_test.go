@@ -48,7 +48,7 @@ func inScene(t *testing.T, test func(s *scene)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{t: t, path: t.TempDir(), answers: 1000, level: queue.Level}
 		f := Begin(t.Context(), notes.Config{Path: s.path}, quiet).CreateNotes(crashed)
-		f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}})
+		f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}}, nil)
 		f.Begin(identity.UUID{2}, nil)
 		f.Begin(identity.UUID{4}, &journal.RunRecord{Run: journal.Run{ID: identity.UUID{4}}})
 		f.Close(notes.Unfinished)
@@ -78,6 +78,9 @@ func (s *scene) Request(_ context.Context, _ string, data []byte) ([]byte, error
 		s.answers--
 		for _, end := range r.Ended {
 			s.steps = append(s.steps, fmt.Sprint(end.Run.State, " ", end.Run.ID[0]))
+		}
+		for _, q := range r.Requeues {
+			s.steps = append(s.steps, "requeue "+string(q.Waiting.Request))
 		}
 		for _, back := range r.Returned {
 			s.steps = append(s.steps, fmt.Sprint("return ", back.Run[0]))
@@ -184,5 +187,27 @@ func TestSuccessor_S5_tellsAnotherClusterFromAnotherAddress(t *testing.T) {
 		s.stored.Node = crashed
 		s.takes(allSteps)
 		s.takes("")
+	})
+}
+
+// stoppedAfter replaces the notes of the scene with those of a node that has stopped in order after note.
+func (s *scene) stoppedAfter(note func(*notes.File)) {
+	s.path = s.t.TempDir()
+	f := Begin(s.t.Context(), notes.Config{Path: s.path}, quiet).CreateNotes(crashed)
+	f.Begin(identity.UUID{2}, nil)
+	note(f)
+	if err := f.Close(notes.Stopped); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func TestSuccessor_deliversASnoozeWithItsRequest(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		s.stoppedAfter(func(f *notes.File) {
+			end := &journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunFailed}}
+			f.End(end, &queue.Requeue{Waiting: queue.Waiting{Request: []byte("fetch")}})
+		})
+		s.takes("error 1, requeue fetch, return 3, gone")
 	})
 }
