@@ -80,6 +80,9 @@ type Answer struct {
 
 	Schedules []ScheduleState `cbor:"40,keyasint,omitempty"`
 
+	Needs  []ResultNeed `cbor:"86,keyasint,omitempty"` // For each copy of OfferResults.
+	Result *ResultCopy  `cbor:"87,keyasint,omitempty"` // After FindResult, if the queue has it.
+
 	goworker.ReceiptField // After DeclareActors.
 
 	Batch  *Batch  `cbor:"9,keyasint,omitempty"`
@@ -173,7 +176,7 @@ type Waiting struct {
 	HasSpare bool `cbor:"52,keyasint,omitempty"`
 }
 
-// A Part is a piece of a large request.
+// A Part is a piece of a large request or result.
 type Part struct {
 	ID   identity.UUID `cbor:"1,keyasint"`
 	Data []byte        `cbor:"2,keyasint"`

@@ -10,6 +10,7 @@ import (
 //
 //	starting runs    [*Add], [*Part], [ClaimKey], [Join], [*Size], [*Await]
 //	doing runs       [Declare], [DeclareActors], [*Exchange], [Fetch], [*Gone], [*Loss]
+//	large results    [*OfferResults], [FindResult]
 //	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]
 //	asking           [Ping], [StatusQuery], [Forecast], [Waiters]
 //

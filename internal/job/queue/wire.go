@@ -36,6 +36,9 @@ type wireRequest struct {
 	Schedule *ScheduleRequest `cbor:"40,keyasint,omitempty"`
 	Declared *Declared        `cbor:"41,keyasint,omitempty"`
 
+	OfferResults *OfferResults `cbor:"86,keyasint,omitempty"`
+	FindResult   identity.UUID `cbor:"87,keyasint,omitzero"`
+
 	goworker.DeclarationField
 
 	// Newer wraps a request. Only release 0.6.0 sends it, but the services of users may stay at that release.
@@ -63,6 +66,8 @@ func (r Join) putInto(w *wireRequest)             { w.Join = r.Run }
 func (r *Loss) putInto(w *wireRequest)            { w.Loss = r }
 func (r Waiters) putInto(w *wireRequest)          { w.Waiters = r }
 func (r *ScheduleRequest) putInto(w *wireRequest) { w.Schedule = r }
+func (r *OfferResults) putInto(w *wireRequest)    { w.OfferResults = r }
+func (r FindResult) putInto(w *wireRequest)       { w.FindResult = r.Run }
 
 // appendRequests appends a request for each field of w that is set.
 func (w *wireRequest) appendRequests(all []Request) []Request {
@@ -130,6 +135,12 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	}
 	if w.Schedule != nil {
 		all = append(all, w.Schedule)
+	}
+	if w.OfferResults != nil {
+		all = append(all, w.OfferResults)
+	}
+	if w.FindResult != (identity.UUID{}) {
+		all = append(all, FindResult{w.FindResult})
 	}
 	if w.Newer != nil {
 		all = w.Newer.appendRequests(all)

@@ -264,7 +264,8 @@ func (r AfterReader) record(ctx context.Context, id identity.UUID) (record journ
 	return record, err
 }
 
-// endOf returns the end of the run of record. What the history lacks, such as a large result, may still be on a node.
+// endOf returns the end of the run of record. What the history lacks, such as a large result, may still be on a node or
+// in the queue.
 func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end End, err error) {
 	id := record.Run.ID
 	if record.Run.By == "" {
@@ -281,11 +282,25 @@ func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end 
 		if !run.IsOver() { // Or else this registrar is behind.
 			return notEndedError(id)
 		}
-		end, err = Attacher{Node: r.Client.Node, Me: r.Client.Me, Room: r.Room}.Await(ctx, run, 0)
+		end, err = r.readEnd(ctx, run)
 		return err
 	})
 	if err == nil && end.Run.State == journal.RunOK && end.NoResult {
 		err = fmt.Errorf("%w: run %v has succeeded, but its result is no longer kept", ErrDropped, id)
+	}
+	return end, err
+}
+
+// readEnd returns the end of run, which is over. Unlike other readers, it fails if it cannot tell whether the queue has
+// the result, and does without a node that is just leaving.
+func (r AfterReader) readEnd(ctx context.Context, run journal.Run) (End, error) {
+	a := Attacher{Node: r.Client.Node, Me: r.Client.Me, Room: r.Room}
+	end, err := a.Await(ctx, run, 0)
+	if err == nil {
+		return a.withKeptResult(ctx, end)
+	}
+	if kept, _ := a.withKeptResult(ctx, End{Run: run, NoResult: true}); !kept.NoResult {
+		return kept, nil
 	}
 	return end, err
 }

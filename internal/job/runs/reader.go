@@ -74,15 +74,18 @@ func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader)
 	case errors.Is(err, errOtherAttempt):
 		return a.replayAttempt(ctx, f.run, v.Attempt, f.view, r)
 	case errors.Is(err, errGone):
-		return a.replay(ctx, queue.RecordID(&run), f.run, f.view, r)
+		end, err = a.replay(ctx, queue.RecordID(&run), f.run, f.view, r)
 	case err != nil && wantsSaved && f.run.IsSilent():
 		_ = a.readTail(ctx, f.run, f.view, r) // The silence of the node is the error to report.
 		return end, err
-	case err != nil:
-		return end, err
+	case err == nil:
+		// If the node has dropped the result, fetch it from the history.
+		end, err = a.withResult(ctx, end)
 	}
-	// If the node has dropped the result, fetch it from the history.
-	return a.withResult(ctx, end)
+	if err == nil {
+		end, _ = a.withKeptResult(ctx, end) // Without it, the result stays missing.
+	}
+	return end, err
 }
 
 // withResult returns end with the result from the history, if its node has dropped that.

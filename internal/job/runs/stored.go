@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -58,18 +57,14 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 		return add, nil
 	}
 	add.Waiting.Request = nil
-	// Half of a message leaves room for the other fields. Each part names the earlier ones, so that the queue keeps
-	// these during a long upload.
-	for piece := range slices.Chunk(data, min(queue.MaxPart, q.Bus.MaxPayload()/2)) {
-		part := &queue.Part{ID: identity.New(), Data: piece, Earlier: add.Waiting.Parts}
-		if _, err := q.Ask(ctx, part); errors.Is(err, queue.ErrUnanswered) {
-			// The outcome is certain: the run was not sent, and the queue removes parts that have no run.
-			return nil, queue.ErrNoDispatcher
-		} else if err != nil {
-			return nil, err
-		}
-		add.Waiting.Parts = append(add.Waiting.Parts, part.ID)
+	parts, err := q.Upload(ctx, data)
+	if errors.Is(err, queue.ErrUnanswered) {
+		// The outcome is certain: the run was not sent, and the queue removes parts that have no run.
+		return nil, queue.ErrNoDispatcher
+	} else if err != nil {
+		return nil, err
 	}
+	add.Waiting.Parts = parts
 	return add, nil
 }
 
@@ -141,13 +136,9 @@ func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 // RequestOf returns the request of a run that this node has been given. It downloads the parts of a large one through
 // q.
 func RequestOf(ctx context.Context, q *queue.Client, w *queue.Waiting) (r StoredRequest, err error) {
-	data := w.Request
-	for _, id := range w.Parts {
-		a, err := q.Ask(ctx, queue.Fetch{Part: id})
-		if err != nil {
-			return r, err
-		}
-		data = append(data, a.Data...)
+	data, err := q.Download(ctx, w.Request, w.Parts)
+	if err != nil {
+		return r, err
 	}
 	if err := queue.Unmarshal(data, &r); err != nil {
 		return r, fmt.Errorf("the store has a damaged request: %w", err)

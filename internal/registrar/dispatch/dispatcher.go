@@ -190,6 +190,8 @@ func namesTooManyRuns(r queue.Request) bool {
 		return len(r) > journal.MaxPage
 	case queue.Waiters:
 		return len(r) > journal.MaxPage
+	case *queue.OfferResults:
+		return len(r.Copies) > journal.MaxPage
 	case *queue.Exchange:
 		return len(r.Renew) > queue.MaxRenewed
 	}

@@ -85,6 +85,8 @@ func sampleRequests() []queue.Request {
 		&queue.Exchange{Node: fuzzActor.Node, Ended: []journal.RunRecord{{Run: failed}}, IsUnsure: true},
 		&queue.Part{ID: fuzzNew, Data: []byte("part"), Earlier: ids},
 		queue.Fetch{Part: fuzzNew},
+		&queue.OfferResults{Copies: []queue.ResultCopy{{Run: fuzzAssigned, Node: fuzzActor.Node.UUID, Size: 4, Parts: ids}}, Abandoned: ids},
+		queue.FindResult{Run: fuzzAssigned},
 		&queue.Await{Run: fuzzWaiting, Attached: true, Gateway: "g", Left: queue.Vanished},
 		queue.Declare{Pools: []queue.Pool{{Name: "farm", Node: "a", Endpoints: []string{"job"}, Allow: []string{"alice"}, MaxQueued: 3}}},
 		queue.Declare{Schedules: &queue.Declared{Node: fuzzActor.Node, Pools: map[string][]queue.Schedule{"farm": {*schedule.Put}}}},

@@ -113,6 +113,13 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	for _, c := range calls {
 		s.handle(c)
 	}
+	for c, o := range callsOf[*queue.OfferResults](calls) {
+		needs, err := s.results.offer(ctx, o, s.resultRoom())
+		if err != nil {
+			return err
+		}
+		c.answer.Needs = needs
+	}
 	if err := s.schedules.serve(ctx, calls, isMaintenanceDue); err != nil {
 		return err
 	}
@@ -279,6 +286,8 @@ func (s *queueState) handle(c *call) {
 		c.answer = s.parts.upload(r, room-s.bytes())
 	case queue.Fetch:
 		c.answer = s.parts.fetch(r.Part)
+	case queue.FindResult:
+		c.answer.Result = s.results.find(r.Run)
 	case *queue.Exchange:
 		// A node reports results, and gives back runs that it did not start.
 		c.answer = s.applyReports(r)

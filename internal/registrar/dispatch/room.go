@@ -52,7 +52,9 @@ func (u *usage) count(e *store.Entry, sign int64) {
 }
 
 // bytes returns how much of the room of the queue is taken.
-func (s *queueState) bytes() int64 { return s.usage.total + s.retries.reservedBytes() }
+func (s *queueState) bytes() int64 {
+	return s.usage.total + s.retries.reservedBytes() + s.results.bytes
+}
 
 // memory returns roughly how many bytes of memory the waiting runs take.
 func (s *queueState) memory() int {

@@ -44,6 +44,7 @@ type queueState struct {
 	prefetch  *prefetchTable   // Runs that wait at nodes.
 	batches   *batchTable      // Pauses and limits of batches.
 	parts     *partTable       // Pieces of large requests.
+	results   *resultTable     // Large results for which steps wait.
 	schedules *scheduleTable   // Runs that are queued at regular times.
 	readers   *readerTable     // Clients that wait for runs to begin.
 	alarms    *alarmTable      // Delays and expiries.
@@ -88,6 +89,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.trees = newTreeTable(s.round, s.ancestry, s.markers)
 	s.waits = newWaitTable(cfg, s.round, s.order, s.ancestry, s.assigned, s.markers, s.trees, s)
 	s.waits.uniques = &s.uniques
+	s.results = newResultTable(s.round, s.parts, s.waits)
 	s.bulk = newBulkTable(s.round, s.order)
 	return s
 }
@@ -143,6 +145,7 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 		use(e.Waiting)
 	}
 	s.parts.attach(used)
+	s.parts.attach(s.results.allParts())
 	return err
 }
 
@@ -184,6 +187,8 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	switch n := e.Note; n.Kind {
 	case store.NotePart:
 		s.parts.adopt(n)
+	case store.NoteResult:
+		s.results.adopt(n)
 	case store.NoteCheckpoint:
 		s.losses.adopt(n)
 	case store.NoteRetryTemplate:

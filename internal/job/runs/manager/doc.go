@@ -31,6 +31,8 @@
 //	    a second, and never begins after a cancel.
 //	R19 Workers and their nodes only report facts. One function decides from them how an
 //	    attempt has ended, who has canceled it, and whether a retry may follow.
+//	R20 A result that is too large for the history is offered to the queue until that has it,
+//	    unless the run is private. If the offer at the stop fails, the notes get the result.
 //
 // # Inside
 //
@@ -41,7 +43,7 @@
 // attach.go serves readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
 // goactor.go does the runs of Go endpoints, each in a slot (slot.go) that the actor's node grants.
 // entity.go finds or starts the entity of a queued run. mismatch.go returns a run that needs other code.
-// snooze.go prepares a run whose job wants to run again later.
+// snooze.go prepares a run whose job wants to run again later. results.go saves the large results for which steps wait.
 //
 // Five parts change together with the state of a run, and so share the manager's lock:
 //

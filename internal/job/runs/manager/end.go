@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -109,6 +110,9 @@ func (m *Manager) conclude(r *run, o outcome) {
 	m.report(r)
 	m.outputs.finish(r.output, end.Result)
 	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the cache holds the result, so that it can free it.
+	if r.hasUnsavedResult() {
+		chans.Signal(m.newResults)
+	}
 	// The run is over, so this only stops the countdown that cancels a run without readers.
 	m.resetUnattended(r)
 	if r.mayRetry() {

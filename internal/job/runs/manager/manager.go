@@ -44,6 +44,7 @@ type Manager struct {
 	working       sync.WaitGroup      // For the goroutine of each run, reserver and stand-in.
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
 	stopExchanges func()              // Ends the exchanges with the queue, and its notices.
+	newResults    chan struct{}       // Signals that a run has an unsaved result.
 
 	warnedOfEntity atomic.Pointer[time.Time] // When the log has last said that an entity is not available.
 
@@ -160,6 +161,7 @@ func (m *Manager) createParts() {
 	// cluster, so that runs are not canceled for lack of a reader while no reader can connect.
 	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
 	m.tails = &tailSaver{m: m, wake: make(chan struct{}, 1), byRun: make(map[*run]*savedTail)}
+	m.newResults = make(chan struct{}, 1)
 	m.declarer = newDeclarer(n, m.dispatcher)
 	m.access = &accessProbes{node: n, dispatcher: m.dispatcher, stopped: m.stopped}
 	// The consumer takes runs from the queue. One with more than maxArgs bytes of arguments can never start here.
@@ -200,6 +202,7 @@ func (m *Manager) serve() error {
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
 	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
+	m.working.Go(func() { m.offerResults(m.stopped) })
 	m.working.Go(func() { m.tails.saveAll(exchanging) })
 	m.working.Go(func() { m.consumer.position.saveAll(exchanging, m.log) })
 	// With a state directory, report what became of the runs of earlier instances of this node.

@@ -78,6 +78,9 @@ type run struct {
 	isRead     bool              // A reader has got its result and output, or it has neither.
 	changed    chan struct{}     // Closed at the next frame, or at the end; nil if no reader waits.
 	timer      *time.Timer       // Forgets the run after its end.
+
+	isResultKept    bool // The queue has a copy of its large result.
+	isResultRefused bool // The log has said that the queue cannot keep that.
 }
 
 // transition applies the event e to the state of r, and reports whether the state changed. In the state assigned, a run

@@ -140,7 +140,8 @@ func (m *Manager) hasNone(selects func(*run) bool) bool {
 // Leave is called after [Manager.CancelAll], and gives every remaining run an end. It first waits for work whose end
 // lets other runs begin: in local pools until ctx is done, which means that the pools stopped, and then for
 // groupTimeout. A run that is still working becomes lost if a retry, or a run with the same Group or Unique, must not
-// overlap with it. Finally Leave waits briefly for the registrars to store the records.
+// overlap with it. Finally Leave saves the large results for which steps wait, and waits briefly for the registrars to
+// store the records.
 func (m *Manager) Leave(ctx context.Context) {
 	m.await(ctx, func() bool {
 		return m.hasNone(func(r *run) bool { return r.holdsUpOthers() && r.pool != nil })
@@ -164,6 +165,7 @@ func (m *Manager) Leave(ctx context.Context) {
 	// Send the ends through the journal, too, in case there is no dispatcher.
 	m.consumer.reportEnded()
 	m.mu.Unlock()
+	m.leaveResults()
 	// This timeout stands still while a large transfer makes progress, for at most MaxSlack.
 	flushing, stop := m.node.Journal().Internal(door.Key{}).Transfers().WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()

@@ -80,6 +80,7 @@ type Left struct {
 	IsComplete bool
 	Ends       []journal.RunRecord
 	Requeues   map[identity.UUID]*queue.Requeue     // For those of Ends that are snoozes.
+	Results    []queue.Result                       // Those of [File.LeaveResults].
 	Begun      map[identity.UUID]*journal.RunRecord // The runs without an end, as [File.Begin] has got them.
 
 	path    string
@@ -169,6 +170,7 @@ func statCurrent(disk *os.File) (fs.FileInfo, error) {
 func (c *content) leftAt(here provenance.Provenance) *Left {
 	left := &Left{Author: c.Author, Fate: provenance.FateOf(c.Provenance, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
 	left.Requeues = make(map[identity.UUID]*queue.Requeue)
+	left.Results = c.results
 	if c.hasStopped {
 		left.Fate = provenance.Exited
 	}

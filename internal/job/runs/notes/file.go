@@ -36,6 +36,7 @@ type File struct {
 	syncDue     map[identity.UUID]uint64 // By run, the number of a recent note that must be synced.
 	written     uint64                   // How many are written, or are known to be missing from a file that says so.
 	synced      uint64                   // How many are synced.
+	results     []queue.Result           // For the note of an orderly stop.
 	failure     error                    // Why the file must be written anew, or nil.
 	changed     chan struct{}            // Closed when written, synced or failure changes. Nil while nobody waits.
 }
@@ -77,6 +78,15 @@ func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}
 // Withdraw drops a run that was noted with a record, and then refused. The note is synced in the background, so that a
 // power cut does not turn a refused run into a lost one.
 func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
+
+// LeaveResults makes the note of an orderly stop have results, which the queue may need and has not got.
+func (f *File) LeaveResults(results []queue.Result) {
+	if f != nil {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.results = results
+	}
+}
 
 // add queues n, a note of a run's state for crash recovery, for writing without waiting. It replaces the run's earlier
 // note; the kind forgotten only removes that. A nil File notes nothing.
@@ -204,6 +214,9 @@ func (f *File) Close(p Parting) error {
 	}
 	f.stop()
 	f.wg.Wait()
+	if p == Settled && len(f.results) > 0 {
+		p = Stopped
+	}
 	// The error does not matter: by then the file is synced or removed, or it never existed.
 	defer func() { _ = f.disk.Close() }()
 	if f.dir.cfg.IsDefault {
@@ -219,7 +232,7 @@ func (f *File) Close(p Parting) error {
 	}
 	if p == Stopped {
 		// This note tells the next start that all work has ended, though its results may not have been reported.
-		f.add(note{Kind: stopped})
+		f.add(note{Kind: stopped, Results: f.results, needsSync: true})
 	}
 	f.write()
 	f.sync()

@@ -43,6 +43,8 @@ type note struct {
 	Record *journal.RunRecord `cbor:"3,keyasint,omitempty"`
 	// Requeue belongs to a Record with a snooze. The store may no longer have the request of that run.
 	Requeue *queue.Requeue `cbor:"4,keyasint,omitempty"`
+	// Results are too large for their records, and steps may wait for them. Only the kind stopped has some.
+	Results []queue.Result `cbor:"5,keyasint,omitempty"`
 
 	needsSync bool // Even without a record.
 }
@@ -85,6 +87,7 @@ func cutFrame(data []byte, v any) (rest []byte, ok bool) {
 type content struct {
 	header
 	runs       map[identity.UUID]note // Those that are not forgotten.
+	results    []queue.Result
 	hasStopped bool
 	isDamaged  bool
 }
@@ -122,7 +125,7 @@ func (c *content) apply(n note) bool {
 		delete(c.runs, n.Run)
 	// The author of the file shut down in order.
 	case n.Kind == stopped:
-		c.hasStopped = true
+		c.hasStopped, c.results = true, n.Results
 	default:
 		return false
 	}

@@ -35,6 +35,11 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		s.discard(p)
 		return nil
 	}
+	// The results come first, because an end lets the steps begin that read them.
+	if _, err := q.KeepResults(ctx, p.Node, p.Results); err != nil {
+		return fmt.Errorf("deliver its large results: %w", err)
+	}
+	p.Results = nil
 	stored, err := q.StoreEnds(ctx, p.Node, p.Ends[p.delivered:], p.Requeues)
 	p.delivered += stored
 	if err != nil {

@@ -3,7 +3,7 @@
 // For each of them, a [Successor] takes these steps. Each step can be repeated, so a crash between two costs nothing.
 //
 //  1. It kills the processes of the instance. That needs no server, and comes before the node takes work.
-//  2. It delivers the ends that the store may lack, each snooze with its request.
+//  2. It delivers the large results and the ends that the store may lack, each snooze with its request.
 //  3. It returns the queued runs that the instance has provably not begun.
 //  4. It reports that the instance has ended, which makes its other runs lost.
 //  5. It removes the notes.

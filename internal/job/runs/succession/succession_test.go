@@ -71,6 +71,8 @@ func (s *scene) Request(_ context.Context, _ string, data []byte) ([]byte, error
 		} else {
 			a.Refusal = queue.Unknown
 		}
+	case *queue.OfferResults:
+		s.steps = append(s.steps, fmt.Sprint("offer ", r.Copies[0].Run[0]))
 	case *queue.Gone:
 		s.answers--
 		s.steps, a.Refusal = append(s.steps, "gone"), s.refusal
@@ -209,5 +211,16 @@ func TestSuccessor_deliversASnoozeWithItsRequest(t *testing.T) {
 			f.End(end, &queue.Requeue{Waiting: queue.Waiting{Request: []byte("fetch")}})
 		})
 		s.takes("error 1, requeue fetch, return 3, gone")
+	})
+}
+
+func TestSuccessor_offersLargeResultsBeforeTheEnds(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		s.stoppedAfter(func(f *notes.File) {
+			f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}}, nil)
+			f.LeaveResults([]queue.Result{{Run: identity.UUID{1}, Data: []byte("large")}})
+		})
+		s.takes("offer 1, ok 1, return 3, gone")
 	})
 }

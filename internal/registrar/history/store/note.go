@@ -25,7 +25,7 @@ type NoteKind uint8
 
 // The kinds of notes.
 const (
-	NotePart          NoteKind = iota + 1 // A piece of a large request.
+	NotePart          NoteKind = iota + 1 // A piece of a large request or result.
 	NotePool                              // A name for which runs are accepted.
 	NoteBatch                             // The limit or the pause of a batch.
 	NoteSize                              // The size of a batch. It is never released, and ages as a run that has ended does. See also links.go.
@@ -40,6 +40,7 @@ const (
 	NoteStreaks                           // The latest failures of functions. Registrars write it, and the dispatcher ignores it.
 	NoteCall                              // The record of a failed call.
 	NoteCancelSummary                     // One version of the summary of a cancel.
+	NoteResult                            // It names the parts of a large result for which a step waits. Release 0.6.0 ignores it, and removes the parts.
 )
 
 // An Expiry says when the limits of the history remove a note. So a store also handles kinds that it does not know.

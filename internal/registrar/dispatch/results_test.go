@@ -1,0 +1,98 @@
+package dispatch
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// succeeds lets a do a new run, and returns the offer of its result.
+func (w *world) succeeds(a identity.ActorID, options ...option) queue.ResultCopy {
+	w.Helper()
+	id := w.add(options...)
+	w.ask(w.ends(w.takes(a, id)[0], journal.RunOK))
+	return queue.ResultCopy{Run: id, Node: a.Node.UUID, Size: 5}
+}
+
+// offers uploads a part for c, and offers c with it, which must get that answer.
+func (w *world) offers(c queue.ResultCopy, want queue.ResultNeed) {
+	w.Helper()
+	c.Parts = []identity.UUID{identity.New()}
+	w.expect(0, &queue.Part{ID: c.Parts[0], Data: []byte("large")})
+	if got := w.ask(&queue.OfferResults{Copies: []queue.ResultCopy{c}}).Needs[0]; got != want {
+		w.Fatalf("the need for the result is %d, want %d", got, want)
+	}
+}
+
+func (w *world) keepsResult(run identity.UUID, want bool) {
+	w.Helper()
+	kept := w.ask(queue.FindResult{Run: run}).Result
+	if (kept != nil) != want {
+		w.Fatalf("the copy of the result is %+v, want one: %t", kept, want)
+	}
+	if kept != nil {
+		w.expect(0, queue.Fetch{Part: kept.Parts[0]})
+	}
+}
+
+func TestResult_Q37StaysUntilItsStepHasEnded(t *testing.T) {
+	for _, kind := range []string{ofRun, ofList, ofBatch, ofTree} {
+		t.Run(kind, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.cfg.Past = fixedPast{end: &queue.Outcome{State: journal.RunOK}}
+				a, batch := w.join("a", "job"), identity.New()
+				root, other := w.succeeds(a), w.succeeds(a)
+				result := w.succeeds(a, inBatch(batch), under(root.Run))
+				w.offers(result, queue.ResultUnneeded)
+				id := w.add(map[string]option{
+					ofRun: after(result.Run, queue.Plan{}), ofList: afterAll(false, root.Run, result.Run),
+					ofBatch: after(batch, queue.Plan{}), ofTree: after(root.Run, queue.Plan{AfterTree: true}),
+				}[kind], func(a *queue.Add) { a.Waiting.Plan.Retries = new(1) })
+				w.offers(other, queue.ResultUnneeded)
+				w.offers(result, queue.ResultKept)
+				w.offers(result, queue.ResultKept)
+				w.hasParts(1)
+				w.pass(maintainEvery)
+				w.ask(w.ends(w.takes(a, id)[0], journal.RunFailed))
+				w.pass(keepSpare + time.Hour)
+				last := w.begins(a, id)
+				for range 2 {
+					w.newTerm()
+					w.pass(2 * keepLoose)
+					w.keepsResult(result.Run, true)
+				}
+				w.ask(w.ends(last, journal.RunOK))
+				w.pass(expireEvery)
+				w.keepsResult(result.Run, false)
+				w.hasParts(0)
+			})
+		})
+	}
+}
+
+func TestResult_Q37NeedsRoomAndItsOwnNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		first, second := w.succeeds(a), w.succeeds(a)
+		step := w.add(after(first.Run, queue.Plan{}))
+		w.add(after(second.Run, queue.Plan{}))
+		foreign, huge := first, first
+		foreign.Node, huge.Size = identity.New(), queue.MaxKeptResult+1
+		w.offers(foreign, queue.ResultUnneeded)
+		w.offers(huge, queue.ResultTooLarge)
+		w.offers(first, queue.ResultKept)
+		w.ask(cancels(step))
+		w.pass(expireEvery)
+		w.keepsResult(first.Run, true) // The step may be retried by hand.
+		step = w.add(after(first.Run, queue.Plan{}))
+		w.room = 3 * queue.MaxPart
+		w.offers(second, queue.ResultTooLarge)
+		w.ask(cancels(step))
+		w.offers(second, queue.ResultKept)
+		w.keepsResult(first.Run, false)
+		w.hasParts(1)
+	})
+}
