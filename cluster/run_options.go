@@ -53,6 +53,7 @@ type RunOptions struct {
 	// options or another owner is [ErrMisuse].
 	ID string
 	// Unique is any text. While a run of the owner with this text has not ended, Queue returns that run.
+	// If that run is canceled, Queue returns a new one, which begins when the canceled one is gone.
 	Unique string
 	// UniqueWhile is "open", which is the default, or "waiting". With "waiting", Queue does not return a run that works. It
 	// queues one more, which begins when that run has ended.

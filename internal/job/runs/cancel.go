@@ -51,8 +51,8 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 //
 // A run that waits in the queue is canceled there, and never begins.
 //
-// A run that a node has is canceled on that node. If it could get back to the queue, because it has not begun or has a
-// retry left, the cancel is first stored in the queue, too. If the run moves meanwhile, the cancel follows it.
+// A run that a node has is canceled on that node. If it is unique, or could get back to the queue because it has not begun
+// or has a retry left, the cancel is first stored in the queue, too. If the run moves meanwhile, the cancel follows it.
 //
 // If the node does not answer, the cancel is left with the registrars, which deliver it when the node is back. The
 // error is then a [*SilentError].
@@ -116,14 +116,15 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 	return run, err
 }
 
-// errMayRetry says that the cancel of a run with retries is not known to be stored.
-var errMayRetry = &refusalError{"the run may be retried, because the registrars have not confirmed its cancel; cancel again later", cluster.ErrUnreachable}
+// errMayRetry says that the cancel of a run with retries or a unique text is not known to be stored.
+var errMayRetry = &refusalError{"the run may be retried, or given to a request with its unique text, because the registrars have not confirmed its cancel; cancel again later", cluster.ErrUnreachable}
 
-// cancelInQueue stores the cancel in the queue, so that run neither begins nor is retried, and returns the run's new
-// state. It skips a run that cannot get into the queue: one that was never queued, or that began its last attempt.
+// cancelInQueue stores the cancel in the queue, so that run neither begins, nor is retried, nor is given to a start with
+// its unique text. It returns the run's new state. It skips a run to which none of that can happen.
 func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Cancellation) (journal.Run, error) {
 	hasBegun := !run.Begun.IsZero()
-	if !run.Stored || hasBegun && !run.MayRetry() {
+	isQueueDone := hasBegun && !run.MayRetry() && run.Unique == ""
+	if !run.Stored || isQueueDone {
 		return run, nil
 	}
 	// The work is running on a node that answers. Its cancel comes next, and must not wait long for a dispatcher.

@@ -116,9 +116,10 @@ func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 
 // cancelOne cancels the run e as far as the queue can, and reports whether that ended the run. A waiting run ends at
 // once. For a run that is assigned but not started, the first cancel is stored, so that it also applies if the node
-// returns the run. For a started run, cancelOne only prevents retries.
+// returns the run. For a started run, cancelOne only prevents retries, and opens its unique text to a new run.
 func (s *queueState) cancelOne(e *store.Entry, c *queue.Cancel) bool {
 	s.retries.forbid(e.ID(), c)
+	s.keepUniqueCancel(e, c)
 	switch {
 	case !e.IsOpen() || e.Waiting == nil:
 		// The run is over, or started, which clears Waiting.
@@ -139,7 +140,7 @@ func (s *queueState) cancelOne(e *store.Entry, c *queue.Cancel) bool {
 
 // cancelFor returns c as the cancel of one run.
 func cancelFor(run identity.UUID, c *queue.Cancel) *queue.Cancel {
-	return &queue.Cancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Span: c.Span}
+	return &queue.Cancel{ID: c.ID, Run: run, By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Span: c.Span, Replaces: c.Replaces}
 }
 
 // stopRun cancels the run e in any state: a waiting run ends, and the node of an assigned run gets the cancel after the
@@ -179,6 +180,12 @@ func (s *queueState) replace() {
 			c.ID, c.Run = identity.New(), id
 			a.cancel = new(c)
 			s.assigned.sendCancel(a)
+			if s.uniques.has(id) { // The round has not read the run, which a bulk change does.
+				s.bulk.start(&bulkChange{ids: []identity.UUID{id}, isInOrder: true, apply: func(e *store.Entry) bool {
+					s.keepUniqueCancel(e, a.cancel)
+					return true
+				}})
+			}
 		}
 	}
 }

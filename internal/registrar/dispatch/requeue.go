@@ -60,7 +60,7 @@ func (rt *retryTable) restore(q *queue.Requeue) {
 // assigned runs take more than half of the room. They would otherwise limit how many runs can work at once (Q9).
 func (s *queueState) dropIfCrowded(run identity.UUID) {
 	t := s.retries.of(run)
-	if t == nil || t.Kept == nil {
+	if t == nil || t.Kept == nil || t.Cancel != nil {
 		return
 	}
 	isNeeded := t.Policy.RequeueOnDrain || t.Kept.Requeues > 0

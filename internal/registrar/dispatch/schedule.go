@@ -43,6 +43,7 @@ type runAdder interface {
 	add(*queue.Add) queue.Answer
 	holdRun(identity.UUID)
 	readHolders(context.Context, ...*schedule) error
+	isCanceledHolder(identity.UUID) bool
 	replaceRun(identity.UUID, queue.ScheduleKey)
 	checkScheduler(context.Context, *queue.ScheduleRequest) (queue.Answer, error)
 	awaitsRelease(*store.Entry) bool
@@ -353,7 +354,7 @@ func (c *schedule) skipsTick(last *store.Entry) bool {
 // A tick from before the latest hold may have fired in commits that are lost, so its run goes on hold.
 func (st *scheduleTable) tick(c *schedule, last *store.Entry) {
 	id := identity.New()
-	if c.skipsTick(last) {
+	if c.skipsTick(last) && !st.runs.isCanceledHolder(c.LastRun) {
 		c.Skipped++
 	} else if refused := st.queueRun(c, last, id, c.next); refused.Refusal != 0 {
 		c.problem = refused.Why

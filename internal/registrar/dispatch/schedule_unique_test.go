@@ -44,6 +44,18 @@ func TestSchedule_S11WaitsBehindAUniqueRun(t *testing.T) {
 	})
 }
 
+func TestSchedule_S11SkipsNoTickForACanceledRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.expect(0, putsSchedule("s", cron.Skip, unique))
+		w.pass(time.Hour)
+		old := w.begins(a, w.schedule().LastRun).ID
+		w.ask(cancels(old))
+		w.pass(time.Hour)
+		w.follows(w.schedule().LastRun, old)
+	})
+}
+
 func TestSchedule_followsDeclaredOptions(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")

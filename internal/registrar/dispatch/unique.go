@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,7 +16,7 @@ const uniqueCost = 320 // Roughly the bytes of memory that a unique run adds.
 
 type uniqueKey struct{ owner, text string }
 
-// uniques has the open runs that are unique. A text has one (Q17), and may have a second that follows it (Q31).
+// uniques has the open runs that are unique. A text has one (Q17), and may have others that follow in turn (Q31).
 type uniques struct {
 	runs map[uniqueKey][]identity.UUID
 	keys map[identity.UUID]uniqueKey
@@ -71,7 +72,8 @@ func (s *queueState) freeUnique(run identity.UUID) {
 }
 
 // holderOf returns the open run that the start a gets by its unique text, or nil. Of two, that is the one that begins
-// last. If a is unique only while it waits, and a node has the holder, holderOf lets a follow that run instead.
+// last. holderOf lets a follow the holder instead if that is canceled, or if a node has it and a is unique only while it
+// waits.
 //
 // The holders must already have been read from the store into s.round, because a node may have reported an end only to
 // the store. Those that are over lose the text.
@@ -81,15 +83,52 @@ func (s *queueState) holderOf(a *queue.Add) (last *store.Entry) {
 		switch e := s.round.runAt(id); {
 		case e == nil || !e.IsOpen():
 			s.freeUnique(id)
-		case last == nil || !last.IsWaiting() || isFollower(e):
+		case last == nil || !last.IsWaiting() || s.isLastFollower(e):
 			last = e
 		}
 	}
-	if last == nil || last.IsWaiting() || !a.Waiting.Extras().UniqueWhileWaiting {
+	if last == nil {
+		return nil
+	}
+	isTooLate := !last.IsWaiting() && a.Waiting.Extras().UniqueWhileWaiting
+	if !isTooLate && !s.isCanceledHolder(last.ID()) {
 		return last
 	}
 	a.Waiting.Follows = last.ID()
 	return nil
+}
+
+// isLastFollower reports whether e follows another run, and no run follows e.
+func (s *queueState) isLastFollower(e *store.Entry) bool {
+	return isFollower(e) && s.uniques.followers[e.ID()] == nil
+}
+
+// isCanceledHolder reports whether run still has a unique text, but will not do its work: its cancel is stored, or a
+// bulk change is about to end it. The round must have read the run.
+func (s *queueState) isCanceledHolder(run identity.UUID) bool {
+	switch e := s.round.runAt(run); {
+	case e == nil || !s.uniques.has(run):
+		return false
+	case e.IsWaiting():
+		return !s.stillWaits(e)
+	default:
+		return s.assigned.hasCancel(run) || s.markers.cancelOf(&e.Record.Run) != nil
+	}
+}
+
+// keepUniqueCancel stores the first cancel of the run e if it is unique and a node has it, so that later terms do not
+// give it to a start either. The reports of the node replace e, so the cancel goes into a template, which needs no request.
+func (s *queueState) keepUniqueCancel(e *store.Entry, c *queue.Cancel) {
+	isAtNode := e.IsOpen() && s.assigned.has(e.ID())
+	if !isAtNode || !s.uniques.has(e.ID()) {
+		return
+	}
+	t := cmp.Or(s.retries.of(e.ID()), &retryTemplate{Run: e.Record.Run})
+	if t.Cancel == nil {
+		t.Cancel = cancelFor(e.ID(), c)
+		s.retries.adopt(s.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
+	}
+	s.assigned.cancelLater(e.ID(), t.Cancel)
 }
 
 func isFollower(e *store.Entry) bool { return e.Waiting != nil && e.Waiting.Follows != identity.UUID{} }
@@ -121,7 +160,8 @@ func (s *queueState) wakeFollower(e *store.Entry) bool {
 }
 
 // putBehindHolder puts the picked run e back if a node has another run with its unique text, and reports whether it has
-// done so. That happens if a dispatcher of release 0.5.0 has dropped the field Follows.
+// done so. That happens if e has followed a run that was canceled while it followed that one, or if a dispatcher of
+// release 0.5.0 has dropped the field Follows.
 func (s *queueState) putBehindHolder(e *store.Entry) bool {
 	if e.Record.Run.Unique == "" {
 		return false

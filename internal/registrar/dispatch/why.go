@@ -35,7 +35,7 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	case hasOpenDependency(e):
 		return targetOf(r, e.Waiting).wait(), nil
 	case isFollower(e):
-		text := fmt.Sprintf("it follows run %s, which has the same unique text", journal.Short(e.Waiting.Follows))
+		text := fmt.Sprintf("it follows run %s, which has the same unique text, and begins when that run has ended or is lost", journal.Short(e.Waiting.Follows))
 		return &journal.Wait{Cause: journal.WaitAfter, Run: e.Waiting.Follows, Text: text}, nil
 	// The run is still marked as not due, but the dispatcher is about to wake or end it.
 	case o.IsNotDue:

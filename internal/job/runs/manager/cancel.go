@@ -28,11 +28,26 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	traced := m.traceCancel(c.Cause(ctx), telemetry.ScopeRun)
 	m.mu.Lock()
 	why := traced.reach(r)
+	m.reportUniqueCancel(r, why)
 	m.cancelForGood(r, why)
 	m.mu.Unlock()
 	traced.end()
 	err = m.awaitCanceled(ctx, r, why)
 	return m.stateForClient(r), err
+}
+
+// reportUniqueCancel tells the dispatcher of the first cancel of r if r is unique, so that no start gets it any more. The
+// canceller may be this node, be of release 0.6.0, or have found no dispatcher. m.mu is held.
+func (m *Manager) reportUniqueCancel(r *run, why error) {
+	cause, ok := errors.AsType[*cluster.Canceled](why)
+	isFirst := ok && !r.isCanceled && m.stopped.Err() == nil
+	if !isFirst || r.Run.Unique == "" || r.Run.IsOver() {
+		return
+	}
+	c := queue.Cancel{ID: identity.New(), Run: r.id, By: cause.Origin().Canceller, Reason: cause.Origin().Reason(), Wave: cause.Wave, Span: cause.Span}
+	m.working.Go(func() {
+		_, _ = m.dispatcher.Cancel(m.stopped, c) // If it fails, the end of r frees the text.
+	})
 }
 
 // awaitCanceled waits until r, which was canceled with why, ends or returns to the queue. If r has a retry left, it

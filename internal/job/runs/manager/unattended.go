@@ -65,6 +65,8 @@ func (m *Manager) countDown(ctx context.Context, r *run, client clientState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if ctx.Err() == nil {
-		m.cancelForGood(r, m.canceledByNode(fmt.Errorf("nobody was attached for %v", r.unattended)))
+		why := m.canceledByNode(fmt.Errorf("nobody was attached for %v", r.unattended))
+		m.reportUniqueCancel(r, why)
+		m.cancelForGood(r, why)
 	}
 }
