@@ -54,6 +54,14 @@ def test_a_retry_reads_the_batch_or_tree_of_its_original():
         assert run.result() == run.retry().result() == ["0:0"]
 
 
+@pytest.mark.parametrize("option", ["unique", "key", "id"])
+def test_a_step_reads_a_run_that_its_batch_shares(option):
+    batch, same = uuid.uuid4(), span.options(delay="2s", **{option: str(uuid.uuid4())})
+    assert same.queue(1).id == same.options(batch=batch).queue(1).id
+    span.options(batch=batch).queue(2)
+    assert gather.options(after=batch).queue().result() == ["1:1", "2:2"]
+
+
 def test_a_generator_is_no_list():
     with pytest.raises(TypeError, match="a list of them"):
         gather.options(after=iter([]))

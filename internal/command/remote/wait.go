@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -140,6 +141,9 @@ func (w *waiter) check(ctx context.Context) ([]journal.Run, error) {
 			if w.isFound {
 				return w.endOfBatch(ctx)
 			}
+			if w.isFound = w.findSharer(ctx); w.isFound {
+				return w.endOfBatch(ctx)
+			}
 		}
 		return nil, cmp.Or(uncertainty, err)
 	}
@@ -190,11 +194,51 @@ func (w *waiter) endOfBatch(ctx context.Context) ([]journal.Run, error) {
 	return w.listEnded(ctx)
 }
 
+// findSharer selects the batch with the id of w, and reports whether there is one. Only its counts show a batch that has
+// no runs of its own, but shares some.
+func (w *waiter) findSharer(ctx context.Context) bool {
+	if w.watch == nil {
+		return false
+	}
+	b, err := w.cluster.Batches().Describe(ctx, batches.Ref{Text: w.id, Kind: batches.KindID})
+	if err == nil {
+		w.runs = b.Selection
+	}
+	return err == nil
+}
+
+// listShared returns the runs outside of the batch that its starts have got in place of new ones. own has its other runs.
+func (w *waiter) listShared(ctx context.Context, own []journal.Run) (all []journal.Run, _ error) {
+	if !w.runs.IsBatch() || job.Owner(w.runs.OnlyBy) != w.runs.OnlyBy {
+		return nil, nil
+	}
+	owners := map[string]bool{w.runs.OnlyBy: true}
+	for _, r := range own {
+		owners[job.Owner(r.By)] = true
+	}
+	delete(owners, "")
+	list := func(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
+		return runs.ListAll(ctx, w.cluster.List, q)
+	}
+	for owner := range owners {
+		shared, err := runs.SharedByBatch(ctx, list, w.runs.ID, owner)
+		if err != nil {
+			return nil, ExplainRun(err)
+		}
+		all = append(all, shared.Runs...)
+	}
+	return all, nil
+}
+
 // listEnded returns the last run of each job of a batch that gets no more runs, or nil if the wait must go on. It
 // reports no success while the history may have dropped a failure.
 func (w *waiter) listEnded(ctx context.Context) ([]journal.Run, error) {
 	list, err := listBatch(ctx, w.cluster, w.runs)
-	all := list.Runs
+	if err != nil {
+		return nil, err
+	}
+	shared, err := w.listShared(ctx, list.Runs)
+	all := slices.Concat(shared, list.Runs)
 	switch {
 	case err != nil:
 		return nil, err

@@ -155,6 +155,9 @@ func (w *waiter) checkSize(ctx context.Context) (isComplete bool, err error) {
 		return false, nil
 	case isUncertain && (b.Counts.Open() == 0 || isSameSelection): // Its size may be unknown.
 		return false, uncertain.Errorf("runs may be missing: %s", b.Doubt)
+	case isSameSelection && b.Counts.Open() > 0: // It shares these runs.
+		w.report(ctx)
+		return false, nil
 	case b.Missing > 0:
 		w.lack = cli.Errorf(cli.Failed, HintMissing, "%s is incomplete: %s", b.Name(), b.Lack())
 	case isSameSelection && hasOnlySuccesses && b.Total > journal.MaxPage:

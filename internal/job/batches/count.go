@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -71,6 +72,10 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 	c.noteIncomplete(s.Store.Tallies(queue.TallyQuery{Batch: of.ID, Label: of.OnlyLabel}, c.add))
 	// Recount the runs in toCorrect, and then derive the totals and c.State from the counts.
 	c.correct(silent)
+	shared, err := c.addShared(ctx)
+	if err != nil {
+		return nil, err
+	}
 	c.conclude(&list)
 	q := of.Query()
 	q.States, q.Limit = c.State, 1
@@ -82,6 +87,9 @@ func (s *Source) Count(ctx context.Context, of Selection) (*Batch, error) {
 		return c.Run == identity.UUID{}
 	}
 	_, err = eachRun(ctx, s.List, q, pick)
+	if i := slices.IndexFunc(shared, func(r journal.Run) bool { return r.State == c.State }); i >= 0 {
+		c.Run = cmp.Or(c.Run, shared[i].ID)
+	}
 	// If the last run has just left that state, the newest run of all stands in.
 	if err == nil && c.Run == (identity.UUID{}) {
 		q.States = ""
@@ -164,6 +172,37 @@ func (c *counter) correct(silent map[identity.UUID]bool) {
 			}
 		}
 	}
+}
+
+// addShared counts the runs outside of the batch that its starts have got in place of new ones, and returns them.
+func (c *counter) addShared(ctx context.Context) (all []journal.Run, _ error) {
+	// As with its size, only all runs that an owner has in a batch share others.
+	if !c.IsBatch() || job.Owner(c.OnlyBy) != c.OnlyBy {
+		return nil, nil
+	}
+	hasOwnRuns := len(c.owners) > 0
+	if !hasOwnRuns && c.OnlyBy != "" {
+		c.By = c.OnlyBy
+		sumOf(c.owners, c.OnlyBy)
+	}
+	for owner, submitted := range c.owners {
+		shared, err := runs.SharedByBatch(ctx, c.source.List, c.ID, owner)
+		if err != nil {
+			return nil, err
+		}
+		c.Doubt = cmp.Or(c.Doubt, shared.Doubt)
+		submitted.Runs += len(shared.Runs)
+		all = append(all, shared.Runs...)
+	}
+	for _, r := range all {
+		*c.Counts.Of(r.State)++
+		t := queue.TallyOf(&r)
+		if hasOwnRuns { // The batch has not begun with a run that others have started.
+			t.Since = c.all.Since
+		}
+		c.all.Add(&t)
+	}
+	return all, nil
 }
 
 // compareSizes counts the jobs that clients announced but did not submit. Each owner announces a separate size, because

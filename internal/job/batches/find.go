@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -90,6 +91,9 @@ func (f Finder) askUntilComplete(ctx context.Context, q question, what string) (
 func (f Finder) Find(ctx context.Context, ref Ref) (Selection, error) {
 	if ref.Kind != KindLabel && journal.IsID(ref.Text) {
 		s, err := f.findID(ctx, ref)
+		if errors.Is(err, ErrUnknown) {
+			s, err = f.findSharer(ctx, ref, err)
+		}
 		if ref.Kind == KindID || !errors.Is(err, ErrUnknown) {
 			return s, err
 		}
@@ -142,6 +146,19 @@ func (f Finder) findID(ctx context.Context, ref Ref) (Selection, error) {
 	// The caller does use this id, so the search is repeated among the caller's runs.
 	ref.By = ref.Me
 	return f.findID(ctx, ref)
+}
+
+// findSharer returns the batch with the whole id in ref if it only shares runs, and otherwise the error unknown.
+func (f Finder) findSharer(ctx context.Context, ref Ref, unknown error) (Selection, error) {
+	s := Selection{OnlyBy: job.Owner(cmp.Or(ref.By, ref.Me))}
+	if s.OnlyBy == "" || s.ID.UnmarshalText([]byte(strings.ReplaceAll(ref.Text, "-", ""))) != nil {
+		return Selection{}, unknown
+	}
+	shared, err := runs.SharedByBatch(ctx, f.List, s.ID, s.OnlyBy)
+	if len(shared.Runs) == 0 {
+		return Selection{}, cmp.Or(err, unknown)
+	}
+	return s, nil
 }
 
 // warnsAbout reports whether answers about s tell the user that runs may be missing.

@@ -3,6 +3,7 @@ package queue
 import (
 	"bytes"
 	"crypto/sha256"
+	"math"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -24,6 +25,18 @@ func SizeID(batch identity.UUID, owner string) (id identity.UUID) {
 	sum := sha256.Sum256(append(batch[:], owner...))
 	copy(id[6:], sum[:])
 	return id
+}
+
+// SharedQuery returns the query for all runs outside of owner's batch that its starts have got in place of new ones. Their
+// links are stored as those of a tree whose root is the id of the size, which no run or job can have. A registrar of
+// release 0.6.0 lists none of them, but may list runs of the batch itself.
+func SharedQuery(batch identity.UUID, owner string) journal.RunQuery {
+	return journal.RunQuery{Batch: batch, Tree: SizeID(batch, owner), By: owner, Limit: math.MaxInt32}
+}
+
+// IsSharedQuery reports whether q comes from [SharedQuery].
+func IsSharedQuery(q *journal.RunQuery) bool {
+	return q.Batch != identity.UUID{} && q.Tree == SizeID(q.Batch, q.By)
 }
 
 // A Tally counts the runs that agree in its first six fields. Each run with a batch or a label is in one. A store may

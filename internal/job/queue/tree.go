@@ -57,8 +57,8 @@ func (c *Client) Join(ctx context.Context, r *journal.Run) error {
 }
 
 // Share records that a job has asked for run, which exists already. The trees of that job then wait for run, but do not
-// cancel it. callers ends with that job.
-func (c *Client) Share(ctx context.Context, run *journal.Run, callers journal.Lineage) error {
-	_, err := c.Ask(ctx, Join{Run: &journal.Run{ID: run.ID, By: run.By, State: run.State, Ancestors: callers}})
+// cancel it. callers ends with that job, or is empty. Unless batch is zero, it waits for run in the same way.
+func (c *Client) Share(ctx context.Context, run *journal.Run, callers journal.Lineage, batch identity.UUID) error {
+	_, err := c.Ask(ctx, Join{Run: &journal.Run{ID: run.ID, By: run.By, State: run.State, Ancestors: callers, Batch: batch}})
 	return err
 }

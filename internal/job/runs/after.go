@@ -156,18 +156,57 @@ func (r AfterReader) search(ctx context.Context, a *attempt.Awaited) ([]identity
 	} else {
 		q.Batch = a.ID
 	}
-	list, err := r.Client.List(ctx, q)
+	list, err := r.listEnded(ctx, q)
+	if err == nil && !a.IsTree {
+		var shared journal.RunList
+		shared, err = SharedByBatch(ctx, r.listEnded, a.ID, r.Client.Me)
+		list.Runs = withShared(list.Runs, shared.Runs, a)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if list.Doubt != "" && list.Silent == (identity.NodeID{}) { // A silent node hides no run whose end is stored.
-		return nil, uncertain.Errorf("runs may be missing: %s", list.Doubt)
 	}
 	isOpen := func(run journal.Run) bool { return !run.IsOver() && run.ID != a.Waiter }
 	if i := slices.IndexFunc(list.Runs, isOpen); i >= 0 && a.IsRetry { // It may still add runs.
 		return nil, notEndedError(list.Runs[i].ID)
 	}
 	return membersIn(&list, a)
+}
+
+// listEnded is [Client.List], but fails if the list may lack a run that has ended.
+func (r AfterReader) listEnded(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
+	list, err := r.Client.List(ctx, q)
+	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) { // A silent node hides no run whose end is stored.
+		err = uncertain.Errorf("runs may be missing: %s", list.Doubt)
+	}
+	return list, err
+}
+
+// withShared returns the own runs of the batch a, and those shared ones that the wait has covered, the newest first.
+func withShared(own, shared []journal.Run, a *attempt.Awaited) []journal.Run {
+	if !a.IsRetry { // An open one has come after the wait, or waits for a.Waiter.
+		shared = slices.DeleteFunc(shared, func(run journal.Run) bool { return !run.IsOver() })
+	}
+	if len(shared) == 0 {
+		return own
+	}
+	// The wait has covered a.Jobs jobs. Any further one was queued after the wait or, if it is shared, has ended after it.
+	var times []time.Time
+	for _, run := range own {
+		if run.Repeats == (identity.UUID{}) {
+			times = append(times, run.Since)
+		}
+	}
+	for i := range shared {
+		times = append(times, shared[i].Ended)
+		shared[i].Repeats = identity.UUID{} // It takes no other run's place in this batch.
+	}
+	if a.Jobs > 0 && len(times) > a.Jobs {
+		slices.SortFunc(times, time.Time.Compare)
+		shared = slices.DeleteFunc(shared, func(run journal.Run) bool { return run.Ended.After(times[a.Jobs-1]) })
+	}
+	all := slices.Concat(own, shared)
+	slices.SortStableFunc(all, func(x, y journal.Run) int { return y.Since.Compare(x.Since) })
+	return all
 }
 
 // membersIn returns the runs of the batch or tree a in list, the oldest first. A retry takes the place of the run that it

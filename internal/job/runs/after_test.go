@@ -42,3 +42,21 @@ func TestMembersIn_areWholeOrAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestWithShared_addsThoseThatTheWaitHasCovered(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	run := func(since, ended time.Duration) journal.Run {
+		return journal.Run{ID: identity.New(), State: journal.RunOK, Since: now.Add(since), Ended: now.Add(ended)}
+	}
+	// The wait has ended at 10.
+	early, own := run(1, 9), run(5, 6)
+	late, lateOwn := run(2, 12), run(11, 13)
+	open := run(3, 0)
+	open.State = journal.RunQueued
+	a := &attempt.Awaited{IsBatch: true, Jobs: 2}
+	list := journal.RunList{Runs: withShared([]journal.Run{lateOwn, own}, []journal.Run{open, late, early}, a)}
+	if got, err := membersIn(&list, a); err != nil || !slices.Equal(got, []identity.UUID{early.ID, own.ID}) {
+		t.Errorf("the members are %v, %v; want %v and %v", got, err, early.ID, own.ID)
+	}
+}

@@ -64,6 +64,13 @@ func FindBatch(ctx context.Context, list Lister, batch identity.UUID, owner stri
 	return newest, false, err
 }
 
+// SharedByBatch returns the runs outside of owner's batch that its starts have got in place of new ones.
+func SharedByBatch(ctx context.Context, list Lister, batch identity.UUID, owner string) (journal.RunList, error) {
+	shared, err := list(ctx, queue.SharedQuery(batch, owner))
+	shared.Runs = slices.DeleteFunc(shared.Runs, func(r journal.Run) bool { return r.Batch == batch })
+	return shared, err
+}
+
 // WithoutRepeated returns the runs that decide whether a batch has succeeded. It leaves out each run that has ended
 // without a success, if another run of the same batch and owner repeats it. It does not modify all.
 func WithoutRepeated(all []journal.Run) []journal.Run {

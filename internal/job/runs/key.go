@@ -196,16 +196,21 @@ func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journ
 }
 
 // Share is called when a start finds that a run with its idempotency key exists already. It adds that run to the
-// descendants of the calling job and its ancestors, so that a wait for their descendants includes the run. Nothing is
-// needed if no job is calling, or the run is its child already. After an error, the start must be repeated, or such a
-// wait could succeed without run.
+// descendants of the calling job and its ancestors, so that a wait for their descendants includes the run, and to the
+// batch of the start. Nothing is needed if these have the run already. After an error, the start must be repeated, or
+// such a wait could succeed without run.
 func (s Starter) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
-	if spec.Parent == (identity.UUID{}) || spec.Parent == run.Parent {
+	callers, batch := spec.Ancestors.With(spec.Parent), spec.Batch
+	if batch == run.Batch || callers.Has(run.ID) {
+		batch = identity.UUID{}
+	}
+	isInTree := spec.Parent == identity.UUID{} || spec.Parent == run.Parent
+	if isInTree && batch == (identity.UUID{}) {
 		return nil
 	}
-	err := s.queueClient().Share(ctx, run, spec.Ancestors.With(spec.Parent))
+	err := s.queueClient().Share(ctx, run, callers, batch)
 	if err == nil {
 		return nil
 	}
-	return job.Refuse(job.CodeNoDispatcher, fmt.Errorf("add run %s to the tree of the calling job: %w", journal.Short(run.ID), err))
+	return job.Refuse(job.CodeNoDispatcher, fmt.Errorf("add run %s to the tree or the batch that has asked for it: %w", journal.Short(run.ID), err))
 }

@@ -77,6 +77,11 @@ func (c Client) CheckReachOfID(ctx context.Context, id identity.UUID, withTree b
 		return err
 	}
 	asBatch, err := c.countReached(ctx, journal.RunQuery{Batch: id})
+	if err == nil && asRun == 0 && grant.ReachOf(ctx) != "" {
+		var shared int
+		shared, err = c.countReached(ctx, queue.SharedQuery(id, job.Owner(grant.Of(ctx).Caller)))
+		asBatch += shared
+	}
 	if err != nil || asRun+asBatch > 0 && !withTree {
 		return err
 	}

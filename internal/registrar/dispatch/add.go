@@ -15,7 +15,7 @@ import (
 
 // add validates a new run and queues it. If an earlier start has the same idempotency key, id or deduplication key, add
 // answers with the existing run or a refusal. A wait for the descendants of the calling job, or of its ancestors, then
-// includes the existing run.
+// includes the existing run, and so does a wait for the batch of the start.
 //
 // The arguments stay private if the client, the matching pool or the pool of that name that last declared its settings
 // says so. If the run is not queued, the uploaded parts of its request are deleted.
@@ -26,6 +26,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	if answer, isRepeat := s.keys.findEarlier(a); isRepeat {
 		if answer.Run != nil {
 			s.trees.shareEarlier(r, answer.Run.ID)
+			s.trees.shareWithBatch(r, answer.Run)
 			if answer.Run.Repeats == r.Repeats { // An earlier release may have accepted it.
 				s.round.noteRetry(answer.Run)
 			}
@@ -43,6 +44,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	// An owner can have only one open run with a given deduplication key, and one that follows it.
 	if e := s.holderOf(a); e != nil {
 		s.trees.share(r, e.ID())
+		s.trees.shareWithBatch(r, &e.Record.Run)
 		return queue.Answer{Run: publicRun(e)}
 	}
 	// Turn the run's delay and expiry into absolute times, and refuse a run that could never start.

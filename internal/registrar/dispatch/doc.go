@@ -73,7 +73,7 @@
 //	Q16 No run begins before it is due, and no first attempt after it has expired. The
 //	    time that it may wait counts from when it is due.
 //	Q17 An owner has at most one open run with a unique text, except by Q31. A second
-//	    start gets it.
+//	    start gets it, unless its cancel is stored.
 //	Q18 The cancel of a tree reaches all descendants, and the tree takes no new run. The
 //	    jobs that the cancel of a batch or an owner has met start no run either.
 //	Q19 A run that waits for a run, a batch or a tree begins after its success, and is
@@ -85,7 +85,7 @@
 //	Q22 A tree shares the existing runs that its starts have got. Its end and outcome
 //	    include their trees, but its cancel spares them. That never causes a deadlock
 //	    of waiting runs, or of jobs that wait for trees: in a cycle, one of them goes on
-//	    when all else has ended.
+//	    when all else has ended. A batch shares such runs too, without their trees.
 //	Q23 If a node has seen a position that the store has lost, all open runs go on hold
 //	    before another is assigned. No position from before a hold causes a second one.
 //	Q24 After a start of all registrars, no run is assigned until the nodes have shown
@@ -104,8 +104,9 @@
 //	    hastens a failure, and lasts at least five minutes into a new term.
 //	Q30 A run whose job snoozes waits again, and so does a drained one that has asked for
 //	    that. Neither uses up a retry or prolongs later pauses, and a cancel prevents both.
-//	Q31 A start that is unique while it waits gets only a run that no node has. Otherwise
-//	    its run follows the holder of the text, and begins after the last attempt of that.
+//	Q31 A start that is unique while it waits gets only a run that no node has. No start
+//	    gets a canceled one. The new run then follows the holder of the text, and begins
+//	    when the last attempt of that is gone.
 //	Q32 A run whose id does not tell when it was queued gets a sort id that does. That
 //	    gives it its position and its age, in the queue and in lists.
 //	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs
@@ -141,7 +142,8 @@
 //	S9  Between its ticks, a schedule causes no read, no write and no periodic check.
 //	S10 The cancel of an owner's work is confirmed only when all its pauses are stored.
 //	S11 If a schedule has a unique text, S3 takes any open run with that text for its last
-//	    one, despite S6. Only the runs that it has queued count for S7.
+//	    one, despite S6, unless that is canceled. Only the runs that it has queued count
+//	    for S7.
 //
 // # Inside
 //
@@ -169,7 +171,7 @@
 //	readerTable      await.go       clients that wait for a run to begin; unattended.go notices when they leave
 //	alarmTable       alarms.go      delays and expiries
 //	waitTable        waits*.go      runs that wait for a run, a batch or a tree, and cycles among them
-//	treeTable        tree.go        the ancestors of new runs; link.go stores which runs a tree shares
+//	treeTable        tree.go        the ancestors of new runs; link.go stores which runs trees and batches share
 //	markerTable      marker.go      the cancels that forbid new runs
 //	assignmentTable  assignment.go  the runs that nodes have, and their cancels
 //	lossMonitor      loss.go        leases, and the checkpoints of the failure detector

@@ -5,16 +5,18 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // A link says that a job in the tree of root has asked for a run outside of that tree, and has got it by its unique
-// text, its idempotency key or its id (Q22).
+// text, its idempotency key or its id (Q22). The root of a batch that has asked is the id of its size.
 type link struct {
 	root, run identity.UUID
 	owner     string
+	isOfBatch bool
 }
 
 func (l link) firstPage() identity.UUID { return store.LinksID(l.root, l.owner, 0) }
@@ -27,7 +29,7 @@ func (tt *treeTable) share(asked *journal.Run, found identity.UUID) {
 	ancestorsOfFound := tt.ancestorsOf(found, asked.By)
 	for _, root := range asked.Ancestors.IDs() {
 		if root != found && !slices.Contains(ancestorsOfFound, root) {
-			tt.links = append(tt.links, link{root, found, spread.OwnerOf(asked.By)})
+			tt.links = append(tt.links, link{root: root, run: found, owner: spread.OwnerOf(asked.By)})
 		}
 	}
 }
@@ -39,6 +41,16 @@ func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
 	tt.share(asked, found)
 }
 
+// shareWithBatch links the batch of the start asked to the existing run found that it has got, unless found is in that
+// batch. As in a tree, an ancestor of asked is left out, because it may be the one that waits for the batch.
+func (tt *treeTable) shareWithBatch(asked, found *journal.Run) {
+	isOutside := asked.Batch != identity.UUID{} && asked.Batch != found.Batch
+	if isOutside && !asked.Ancestors.Has(found.ID) {
+		owner := spread.OwnerOf(asked.By)
+		tt.links = append(tt.links, link{root: queue.SizeID(asked.Batch, owner), run: found.ID, owner: owner, isOfBatch: true})
+	}
+}
+
 // storeLinks writes the links that the current requests produced. A link arises when a job gets an existing run in
 // place of a new one. It makes a wait for a job and its descendants (a tree) include that run. Links are committed
 // before the answers go out, so no job learns of a run before its tree waits for that run.
@@ -48,12 +60,19 @@ func (tt *treeTable) storeLinks(ctx context.Context) error {
 		// A tree's links are kept in entries of the store, called pages. A link goes on the first page or, if that is
 		// full, on an overflow page (bucket), so both are read.
 		pages = append(pages, l.firstPage(), l.bucket())
+		if l.isOfBatch {
+			pages = append(pages, l.root)
+		}
 	}
 	if err := tt.round.read(ctx, pages); err != nil {
 		return err
 	}
 	for _, l := range tt.links {
 		tt.storeLink(l)
+		// A new size shows that the client is still adding to its batch, as a new run would.
+		if size := tt.round.entries[l.root]; l.isOfBatch && size != nil && size.Note != nil {
+			tt.round.writeAging(l.root, l.owner, size.Note.Data)
+		}
 	}
 	tt.links = nil
 	return nil

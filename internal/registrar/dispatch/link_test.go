@@ -83,3 +83,32 @@ func TestLink_Q22ThatCannotBeStoredLeavesTheStartUnanswered(t *testing.T) {
 		}
 	})
 }
+
+func TestLink_Q22OfABatchLeavesOutItsOwnRunsAndTheAskingJob(t *testing.T) {
+	inWorld(t, func(w *world) {
+		batch := identity.New()
+		sizeID := queue.SizeID(batch, "alice")
+		w.ask(&queue.Size{Batch: batch, Owner: "alice", Jobs: 3})
+		job, outside := w.add(withText("job")), w.add(withText("outside"))
+		revision := w.entries[sizeID].Note.Revision
+		for _, text := range []string{"job", "own", "own", "outside"} {
+			w.add(withText(text), inBatch(batch), under(job))
+		}
+		if got := w.linksOf(sizeID); !slices.Equal(got, []identity.UUID{outside}) {
+			w.Errorf("the batch shares %v, want %v", got, outside)
+		}
+		if w.entries[sizeID].Note.Revision == revision {
+			w.Error("the size does not show that its client is still adding")
+		}
+	})
+}
+
+func TestLink_Q22OfABatchIsStoredForAKeyThatAGatewayHasAnswered(t *testing.T) {
+	inWorld(t, func(w *world) {
+		run, batch := w.add(), identity.New()
+		w.ask(queue.Join{Run: &journal.Run{ID: run, By: "alice", State: journal.RunQueued, Batch: batch}})
+		if got := w.linksOf(queue.SizeID(batch, "alice")); !slices.Equal(got, []identity.UUID{run}) {
+			w.Errorf("the batch shares %v, want %v", got, run)
+		}
+	})
+}

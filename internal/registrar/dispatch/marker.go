@@ -257,6 +257,11 @@ func (mt *markerTable) outcomeOfTree(root *journal.Run) *queue.Outcome {
 	if m == nil {
 		return nil
 	}
+	return m.outcome()
+}
+
+// outcome returns the end of the work that m has canceled.
+func (m *cancelMarker) outcome() *queue.Outcome {
 	c := &m.Cancel
 	return &queue.Outcome{State: journal.RunCanceled, Canceller: c.By, Reason: c.Reason, Cancel: queue.CancelDetails{Wave: c.Wave, Span: c.Span}}
 }

@@ -16,15 +16,18 @@ import (
 type Past interface {
 	// Roots returns root, and the further roots that its tree needs; see package tree.
 	Roots(ctx context.Context, root identity.UUID) ([]identity.UUID, error)
-	// HasBatch reports whether owner has a run in that batch.
+	// HasBatch reports whether owner has a run in that batch, or shares one with it.
 	HasBatch(ctx context.Context, batch identity.UUID, owner string) (bool, error)
 	// BatchRuns returns the ids of up to limit runs of owner in that batch.
 	BatchRuns(ctx context.Context, batch identity.UUID, owner string, limit int) ([]identity.UUID, error)
-	// BatchEnd and TreeEnd return how the runs have ended, or nil if some have not. root is over.
+	// BatchEnd and TreeEnd return how the runs have ended, or nil if some have not. root is over. BatchEnd leaves out
+	// the shared runs that are open.
 	BatchEnd(ctx context.Context, batch identity.UUID, owner string) (*queue.Outcome, error)
 	TreeEnd(ctx context.Context, root *journal.Run) (*queue.Outcome, error)
 	// Shared returns the runs outside of the tree of root that this tree has asked for.
 	Shared(ctx context.Context, root identity.UUID, owner string) (*Shared, error)
+	// SharedByBatch returns the runs outside of a batch that its starts have got. It includes no descendants.
+	SharedByBatch(ctx context.Context, batch identity.UUID, owner string) (*Shared, error)
 	// SharedEnd returns the outcome of those runs in the trees of shared that have ended, and whether others are open.
 	SharedEnd(ctx context.Context, shared *Shared) (_ *queue.Outcome, isOpen bool, _ error)
 }

@@ -332,7 +332,7 @@ func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *
 	var err error
 	switch {
 	case t.kind == ofBatch:
-		end, err = wt.cfg.Past.BatchEnd(ctx, t.id, t.owner)
+		end, err = wt.endOfBatch(ctx, t)
 	case e == nil || e.Record == nil:
 		return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has it"}
 	case e.IsOpen():

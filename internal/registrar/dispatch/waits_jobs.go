@@ -71,14 +71,14 @@ func (b *blockedSearch) addJob(job journal.Lineage) {
 
 // addIndirect is a step in the search for all work that cannot end before a given job. t was found to be such work, so
 // addIndirect adds the running jobs that poll t. If t is a tree, a run with its descendants, it also adds the trees in
-// which a job got that run in place of a duplicate, because these wait for t too.
+// which a job got that run in place of a duplicate, because these wait for t too. For a run, it adds such batches.
 func (b *blockedSearch) addIndirect(t target) {
 	for job := range b.waits.jobs[t] {
 		b.addJob(job)
 	}
-	if t.kind == ofTree {
-		for sharer := range b.waits.shared.sharers[t.id] {
-			b.add(ofTree, sharer.id)
+	for sharer := range b.waits.shared.sharers[t.id] {
+		if sharer.sharedKind() == t.kind {
+			b.add(sharer.kind, sharer.id)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Shared has the runs that a tree has asked for, and that others have started (Q22). It includes the runs that their
-// trees have asked for in turn.
+// Shared has the runs that a tree or a batch has asked for, and that others have started (Q22). For a tree, it includes
+// the runs that their trees have asked for in turn.
 type Shared struct {
 	Owner    string
 	Runs     []*store.Entry
@@ -22,10 +22,18 @@ type Shared struct {
 	LacksRun bool            // The history no longer has one of them.
 }
 
-// ErrTooLarge is matched by an error of [Past.Shared] that will not pass.
-var ErrTooLarge = errors.New("the tree is too large to follow")
+// ErrTooLarge is matched by an error of [Past.Shared] or [Past.SharedByBatch] that will not pass.
+var ErrTooLarge = errors.New("the tree or batch is too large to follow")
 
-// sharedWaits has the awaited trees whose own runs have ended, while shared trees are open. These targets are polled,
+// sharedKind returns what t awaits of a run that it shares. A batch does not wait for the descendants of its runs.
+func (t target) sharedKind() string {
+	if t.kind == ofBatch {
+		return ofRun
+	}
+	return ofTree
+}
+
+// sharedWaits has the awaited trees and batches whose own runs have ended, while shared ones are open. They are polled,
 // because any start may close a cycle. With this index, a poll takes no read of the store.
 type sharedWaits struct {
 	roots      map[target][]identity.UUID        // The open shared trees of each target.
@@ -94,7 +102,7 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 		return end, nil
 	}
 	// The shared runs are cached for checkShared. mustWait means that some can still finish by themselves.
-	wt.followShared(t, root, shared)
+	wt.followShared(t, root.Ancestors, shared)
 	inCycle, mustWait := wt.checkShared(t)
 	if mustWait {
 		return nil, nil
@@ -116,33 +124,71 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 	return wt.markers.outcomeOfTree(root), nil
 }
 
-// followShared records which shared runs the tree t, the run root with its descendants, still waits for, so that later
+// endOfBatch returns the outcome of the batch t with the runs that it shares, or nil if it is unfinished. It treats
+// cycles and cancels as endOfTree does.
+func (wt *waitTable) endOfBatch(ctx context.Context, t target) (*queue.Outcome, error) {
+	shared, err := wt.cfg.Past.SharedByBatch(ctx, t.id, t.owner)
+	if errors.Is(err, ErrTooLarge) {
+		return &queue.Outcome{State: journal.RunLost, Reason: err.Error()}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	// A shared run that has ended by now stays so, and therefore counts for this outcome.
+	end, err := wt.cfg.Past.BatchEnd(ctx, t.id, t.owner)
+	if end == nil || err != nil {
+		return nil, err
+	}
+	wt.followShared(t, "", shared)
+	if len(wt.shared.roots[t]) == 0 {
+		return end, nil
+	}
+	if m := wt.cancelOfSharer(t); m != nil {
+		return m.outcome(), nil
+	}
+	if inCycle, mustWait := wt.checkShared(t); !mustWait {
+		wt.resolve(t, inCycle, end)
+	}
+	return nil, nil
+}
+
+// cancelOfSharer returns the stored cancel of the batch t, or of the tree t or one above it, or nil.
+func (wt *waitTable) cancelOfSharer(t target) *cancelMarker {
+	if t.kind == ofBatch {
+		return wt.markers.find(markerKey{ofBatch, t.id}, t.owner)
+	}
+	return wt.markers.findTree(t.owner, append(wt.shared.lineage[t].IDs(), t.id)...)
+}
+
+// followShared records which shared runs t, a batch or a tree with these ancestors, still waits for, so that later
 // polls need no read of the store. A shared run is an existing one that a job of t got in place of a new run.
 // Unfinished ones are tracked from now on, so that their ends are noticed.
-func (wt *waitTable) followShared(t target, root *journal.Run, shared *Shared) {
+func (wt *waitTable) followShared(t target, ancestors journal.Lineage, shared *Shared) {
 	w := &wt.shared
 	w.forget(t)
 	// The ancestors are kept because a cancel of any of their trees ends the wait.
-	w.lineage[t] = root.Ancestors
+	w.lineage[t] = ancestors
 	for _, e := range shared.Runs {
 		if e.IsOpen() {
 			wt.queue.discover(e)
 			w.isRootOpen[e.ID()] = true
 		}
 	}
-	// t also waits for the descendants of the shared runs. Roots has the ids under which these are indexed: those of
+	// A tree also waits for the descendants of the shared runs. Roots has the ids under which these are indexed: those of
 	// the shared runs, and further ones in very deep trees.
 	for _, id := range shared.Roots {
-		if wt.openInShared(id, t.owner) > 0 {
+		if wt.openInShared(t, id) > 0 {
 			w.add(t, id)
 		}
 	}
 }
 
-// openInShared returns how many of the run root and its descendants are unfinished. root is an existing run that a job
-// of owner got in place of a new one. wt.ancestry counts only the descendants.
-func (wt *waitTable) openInShared(root identity.UUID, owner string) int {
-	open := wt.ancestry.Open(tree.Root{ID: root, Owner: owner})
+// openInShared returns how many of the run root and its descendants are unfinished, as far as t awaits them. root is
+// an existing run that t got in place of a new one. wt.ancestry counts only the descendants.
+func (wt *waitTable) openInShared(t target, root identity.UUID) (open int) {
+	if t.sharedKind() == ofTree {
+		open = wt.ancestry.Open(tree.Root{ID: root, Owner: t.owner})
+	}
 	if wt.shared.isRootOpen[root] {
 		open++
 	}
@@ -152,15 +198,15 @@ func (wt *waitTable) openInShared(root identity.UUID, owner string) int {
 // checkShared decides from memory whether the tree t, a run with its descendants, must keep waiting for shared trees:
 // those of the existing runs that its jobs got in place of new ones. It must if a shared tree has more unfinished runs
 // than are blocked by t itself, because those can still finish. Otherwise inCycle has the runs that wait for t and
-// thereby block the shared runs. A canceled tree never waits for shared runs.
+// thereby block the shared runs. A canceled tree never waits for shared runs. All that also holds for a batch.
 func (wt *waitTable) checkShared(t target) (inCycle []identity.UUID, mustWait bool) {
 	w := &wt.shared
-	// roots has the open shared trees of t. findTree looks for a stored cancel of t or of an ancestor.
-	if len(w.roots[t]) == 0 || wt.markers.findTree(t.owner, append(w.lineage[t].IDs(), t.id)...) != nil {
+	// roots has the open shared trees of t.
+	if len(w.roots[t]) == 0 || wt.cancelOfSharer(t) != nil {
 		return nil, false
 	}
 	inCycle, blocked := wt.blockedBy(t)
-	if slices.ContainsFunc(w.roots[t], func(root identity.UUID) bool { return wt.openInShared(root, t.owner) > blocked[root] }) {
+	if slices.ContainsFunc(w.roots[t], func(root identity.UUID) bool { return wt.openInShared(t, root) > blocked[root] }) {
 		return nil, true
 	}
 	return inCycle, false
@@ -188,7 +234,11 @@ func (wt *waitTable) blockedBy(t target) (causes []identity.UUID, blocked map[id
 			if next.kind != ofRun {
 				continue
 			}
-			for _, root := range slices.Concat(wt.ancestry.Ancestors(next.id, t.owner), []identity.UUID{next.id}) {
+			roots := []identity.UUID{next.id}
+			if t.sharedKind() == ofTree {
+				roots = append(roots, wt.ancestry.Ancestors(next.id, t.owner)...)
+			}
+			for _, root := range roots {
 				blocked[root]++
 				// sharers[root] has the trees that tried to start root and now wait for it.
 				isCause = isCause || wt.shared.sharers[root][t]

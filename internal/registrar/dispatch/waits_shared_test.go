@@ -15,6 +15,10 @@ func (goodPast) Shared(context.Context, identity.UUID, string) (*Shared, error) 
 	return new(Shared), nil
 }
 
+func (goodPast) SharedByBatch(context.Context, identity.UUID, string) (*Shared, error) {
+	return new(Shared), nil
+}
+
 func (goodPast) SharedEnd(context.Context, *Shared) (*queue.Outcome, bool, error) {
 	return &queue.Outcome{State: journal.RunOK}, false, nil
 }
@@ -49,6 +53,16 @@ func (p *linkedPast) Shared(_ context.Context, root identity.UUID, owner string)
 	}
 	return shared, nil
 }
+
+func (p *linkedPast) SharedByBatch(_ context.Context, batch identity.UUID, owner string) (*Shared, error) {
+	shared := &Shared{Owner: owner, Roots: p.w.linksOf(queue.SizeID(batch, owner))}
+	for _, id := range shared.Roots {
+		shared.Runs = append(shared.Runs, p.w.entries[id])
+	}
+	return shared, p.sharedErr
+}
+
+func (*linkedPast) HasBatch(context.Context, identity.UUID, string) (bool, error) { return true, nil }
 
 func (p *linkedPast) SharedEnd(_ context.Context, shared *Shared) (*queue.Outcome, bool, error) {
 	p.ends++
@@ -275,6 +289,72 @@ func TestShared_isAwaitedWithoutReadingThePastAgain(t *testing.T) {
 		w.learns(w.add(afterAnyEndOfTree(w.succeeds(w.add()))), journal.RunOK)
 		if w.past.walks != 2 || w.past.ends != 0 {
 			w.Errorf("for two trees, it has read links %d times, and shared ends %d times", w.past.walks, w.past.ends)
+		}
+	})
+}
+
+func afterAnyEndOfBatch(batch identity.UUID) option { return after(batch, queue.Plan{AfterAny: true}) }
+
+func TestShared_Q22HoldsUpABatchWithoutItsDescendants(t *testing.T) {
+	t.Parallel()
+	for way, same := range map[string]option{"text": withText("logo"), "key": withKey(1, 1), "id": withID(identity.New())} {
+		t.Run(way, func(t *testing.T) {
+			inSharing(t, func(w sharing) {
+				logo, batch := w.begins(w.node, w.add(same)), identity.New()
+				w.add(same, inBatch(batch))
+				waiter := w.add(afterAnyEndOfBatch(batch))
+				w.begins(w.node, w.add(under(logo.ID)))
+				w.learns(waiter, "")
+				w.newTerm()
+				w.learns(waiter, "")
+				w.ask(w.ends(logo, journal.RunOK))
+				w.learns(waiter, journal.RunOK)
+			})
+		})
+	}
+}
+
+func TestShared_Q22OutlastsTheCancelOfTheBatch(t *testing.T) {
+	inSharing(t, func(w sharing) {
+		logo, batch := w.add(withText("logo")), identity.New()
+		w.add(withText("logo"), inBatch(batch))
+		waiter := w.add(afterAnyEndOfBatch(batch))
+		w.learns(waiter, "")
+		w.ask(cancelsAll(batch, "alice"))
+		w.learns(waiter, journal.RunCanceled)
+		w.is(journal.RunQueued, logo)
+	})
+}
+
+func TestShared_Q22ThatWaitsForTheBatchBeginsAfterTheRest(t *testing.T) {
+	inSharing(t, func(w sharing) {
+		logo, batch := w.begins(w.node, w.add(withText("logo"))), identity.New()
+		w.add(withText("logo"), inBatch(batch))
+		outside, index := w.add(afterAnyEndOfBatch(batch)), w.add(withText("index"), afterAnyEndOfBatch(batch))
+		w.add(withText("index"), inBatch(batch))
+		w.learns(index, "")
+		w.ask(w.ends(logo, journal.RunOK))
+		w.learns(index, journal.RunOK)
+		w.learns(outside, "")
+		w.succeeds(index)
+		w.learns(outside, journal.RunOK)
+	})
+}
+
+func TestShared_Q22CausesNoDeadlockOfABatchAndATree(t *testing.T) {
+	inSharing(t, func(w sharing) {
+		root, batch := w.succeeds(w.add()), identity.New()
+		w.round(
+			start(withText("a"), afterAnyEndOfTree(root)), start(withText("a"), inBatch(batch)),
+			start(withText("b"), afterAnyEndOfBatch(batch)), start(withText("b"), under(root)),
+		)
+		for range 2 {
+			w.live(4 * maintainEvery)
+			got := w.ask(wants(w.node, 2)).Assigned
+			if len(got) != 1 {
+				w.Fatalf("%d runs can begin, want one after the other", len(got))
+			}
+			w.ask(w.ends(got[0].Run, journal.RunOK))
 		}
 	})
 }

@@ -163,7 +163,11 @@ func (p past) successUnlessTrimmed(ctx context.Context, owner string, since time
 
 func (p past) HasBatch(ctx context.Context, batch identity.UUID, owner string) (bool, error) {
 	e, err := p.newest(ctx, journal.RunQuery{Batch: batch, By: owner}, nil)
-	return e != nil, err
+	if e != nil || err != nil {
+		return e != nil, err
+	}
+	links, err := p.entries.Get(ctx, []identity.UUID{store.LinksID(queue.SizeID(batch, owner), owner, 0)}, false /* no bodies */)
+	return err == nil && links[0] != nil, err
 }
 
 func (p past) BatchRuns(ctx context.Context, batch identity.UUID, owner string, limit int) (ids []identity.UUID, err error) {
@@ -180,7 +184,8 @@ func (p past) BatchRuns(ctx context.Context, batch identity.UUID, owner string, 
 
 // BatchEnd returns the outcome of owner's batch, or nil while a run is open or more are being added. The newest failure
 // decides, unless a later run repeated that job. Without one, the batch succeeded, or is lost if the history lacks some
-// of its runs.
+// of its runs. The runs that it shares count after its own. Those that are open are left to the dispatcher, which knows
+// whether they can end.
 func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (*queue.Outcome, error) {
 	// A tally counts similar runs, and its Repeats names the run that they redo. jobs sums only first runs, so that
 	// each job counts once.
@@ -201,29 +206,40 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	if err != nil || open > 0 {
 		return nil, err
 	}
+	shared, err := p.SharedByBatch(ctx, batch, owner)
+	if err != nil {
+		return nil, err
+	}
 	// The client may have announced the number of jobs, age ago. Otherwise size.Jobs is zero.
 	size, age, err := p.size(ctx, batch, owner)
-	missing := size.Jobs - jobs.Runs
+	missing := size.Jobs - jobs.Runs - len(shared.Runs)
 	// Missing jobs may still come if the client did not stop, and announced the size or added a run recently. The time
 	// in a run's sort key is from another clock, and may be in the future.
 	isGrowing := missing > 0 && !size.Stopped && min(age, time.Since(identity.Born(jobs.Newest)).Abs()) < addPause
 	if err != nil || isGrowing {
 		return nil, err
 	}
+	ended := slices.DeleteFunc(newestFirst(shared.Runs), (*store.Entry).IsOpen)
+	sharedFailure := slices.IndexFunc(ended, func(e *store.Entry) bool { return e.State() != journal.RunOK })
+	success := &queue.Outcome{State: journal.RunOK, Jobs: jobs.Runs + len(ended)}
 	switch failed, err := p.newest(ctx, journal.RunQuery{Batch: batch, By: owner, States: failedStates}, repeated); {
 	case err != nil:
 		return nil, err
 	case failed != nil:
 		return failed.Outcome(), nil
+	case sharedFailure >= 0:
+		return ended[sharedFailure].Outcome(), nil
+	case shared.LacksRun:
+		return lacksSharedRun(), nil
 	case missing > 0:
 		return &queue.Outcome{State: journal.RunLost, Reason: fmt.Sprintf("%d of its %d jobs have no run in the history", missing, size.Jobs)}, nil
-	case size.Jobs > 0:
-		return &queue.Outcome{State: journal.RunOK, Jobs: jobs.Runs}, nil
+	case size.Jobs > 0, jobs.Runs == 0 && len(shared.Roots) > 0:
+		return success, nil
 	}
 	// Without an announced size, missing runs cannot be counted. The batch is lost if the history has removed runs of
 	// owner from the time since it began, because one of those may have failed.
 	end, err := p.successUnlessTrimmed(ctx, owner, jobs.Since)
-	end.Jobs = jobs.Runs
+	end.Jobs = success.Jobs
 	return end, err
 }
 

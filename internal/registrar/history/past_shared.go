@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Limit (runs): Runs that a tree shares with others: {}, of which {maxRoots} may have sixteen or more ancestors or shared
-// runs. The tree counts as `lost`, and `wait --tree` fails.
+// Limit (runs): Runs that a tree or a batch shares with others: {}. In a tree, {maxRoots} of them may have sixteen or more
+// ancestors or shared runs. The tree or batch counts as `lost`, and `wait` fails.
 const maxShared = 10_000
 
 var errTooManyShared = fmt.Errorf("%w: it has asked for too many runs that others have started", dispatch.ErrTooLarge)
@@ -53,6 +53,17 @@ func (p past) Shared(ctx context.Context, root identity.UUID, owner string) (*di
 	return &w.result, err
 }
 
+// SharedByBatch returns the runs outside of owner's batch that its starts have got in place of new ones.
+func (p past) SharedByBatch(ctx context.Context, batch identity.UUID, owner string) (*dispatch.Shared, error) {
+	w := linkWalk{past: p, result: dispatch.Shared{Owner: owner}, seen: make(map[identity.UUID]bool)}
+	found, err := w.readLinked(ctx, []identity.UUID{queue.SizeID(batch, owner)})
+	for _, e := range found {
+		w.result.Roots = append(w.result.Roots, e.ID())
+	}
+	w.result.Runs = found
+	return &w.result, err
+}
+
 // A linkWalk is a breadth-first search along the links between trees, which may have cycles.
 type linkWalk struct {
 	past   past
@@ -64,22 +75,13 @@ type linkWalk struct {
 
 // follow does one step of the search for shared runs. A run is shared if a job asked to start a run, and got this
 // existing one instead. follow adds to w.result the unseen runs that the jobs in roots or their descendants got in this
-// way. These runs may share others in turn, so it returns them as the roots for the next step. A run that is gone or
-// has another owner sets LacksRun, because its outcome cannot be used.
+// way. These runs may share others in turn, so it returns them as the roots for the next step.
 func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []identity.UUID, _ error) {
-	ids, err := w.newLinks(ctx, roots)
-	if err != nil || len(ids) == 0 {
-		return nil, err
-	}
-	found, err := w.past.entries.Get(ctx, ids, false /* no bodies */)
+	found, err := w.readLinked(ctx, roots)
 	if err != nil {
 		return nil, err
 	}
 	for _, e := range found {
-		if e == nil || e.Record == nil || !journal.IsOwnedBy(e.Record.Run.By, w.result.Owner) {
-			w.result.LacksRun = true
-			continue
-		}
 		// Descendants are normally indexed under the run's own id. Long lists of ancestors are stored only in part, so
 		// finding the descendants of a deeply nested run takes further ids.
 		more, err := w.rootsOf(ctx, e.ID(), e.Record.Run.Ancestors)
@@ -90,6 +92,24 @@ func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []id
 		next = append(next, more...)
 	}
 	return next, nil
+}
+
+// readLinked returns the unseen runs to which roots link. A run that is gone or has another owner sets LacksRun, because
+// its outcome cannot be used.
+func (w *linkWalk) readLinked(ctx context.Context, roots []identity.UUID) ([]*store.Entry, error) {
+	ids, err := w.newLinks(ctx, roots)
+	if err != nil || len(ids) == 0 {
+		return nil, err
+	}
+	found, err := w.past.entries.Get(ctx, ids, false /* no bodies */)
+	if err != nil {
+		return nil, err
+	}
+	found = slices.DeleteFunc(found, func(e *store.Entry) bool {
+		return e == nil || e.Record == nil || !journal.IsOwnedBy(e.Record.Run.By, w.result.Owner)
+	})
+	w.result.LacksRun = w.result.LacksRun || len(found) < len(ids)
+	return found, nil
 }
 
 // rootsOf returns the ids under which the descendants of run are indexed. A long list of ancestors keeps only its first
@@ -186,7 +206,7 @@ func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.
 	case len(failed) > 0:
 		return failed[0].Outcome(), isOpen, nil
 	case shared.LacksRun:
-		return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has a run that it has asked for"}, isOpen, nil
+		return lacksSharedRun(), isOpen, nil
 	}
 	// The history must reach back to the earliest start. The current time keeps the list from being empty.
 	starts := []time.Time{time.Now()}
@@ -197,11 +217,19 @@ func (p past) SharedEnd(ctx context.Context, shared *dispatch.Shared) (_ *queue.
 	return end, isOpen, err
 }
 
+// lacksSharedRun returns the outcome of a tree or a batch whose shared run is gone, and may have failed.
+func lacksSharedRun() *queue.Outcome {
+	return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has a run that it has asked for"}
+}
+
 // runsWithShared returns the newest q.Limit runs that q selects, and whether there are more. A query for a tree
 // includes its shared runs, the existing ones that its jobs got in place of new runs, with their descendants. After an
 // error, the result may still have the tree's own runs. c tells which nodes are alive, because unfinished runs on other
 // nodes match the state unknown.
 func (p past) runsWithShared(ctx context.Context, q journal.RunQuery, c nodeSnapshot) ([]*store.Entry, bool, error) {
+	if queue.IsSharedQuery(&q) {
+		return p.runsSharedByBatch(ctx, q, c)
+	}
 	own, more, err := p.runs(ctx, q, c)
 	if err != nil || q.Tree == (identity.UUID{}) {
 		return own, more, err
@@ -213,4 +241,15 @@ func (p past) runsWithShared(ctx context.Context, q journal.RunQuery, c nodeSnap
 	others, moreOthers, err := p.runsOfTrees(ctx, shared.Roots, q, c)
 	all := newestFirst(append(own, others...))
 	return all[:min(len(all), q.Limit)], more || moreOthers || len(all) > q.Limit, err
+}
+
+// runsSharedByBatch answers q, which is a [queue.SharedQuery].
+func (p past) runsSharedByBatch(ctx context.Context, q journal.RunQuery, c nodeSnapshot) ([]*store.Entry, bool, error) {
+	shared, err := p.SharedByBatch(ctx, q.Batch, spread.OwnerOf(q.By))
+	all := newestFirst(shared.Runs)
+	// The cursor of a page is one of these runs.
+	all = all[1+slices.IndexFunc(all, func(e *store.Entry) bool { return e.ID() == q.Before || e.SortKey() == q.Before }):]
+	selects := c.selector(&journal.RunQuery{By: q.By, States: q.States, Active: q.Active})
+	all = slices.DeleteFunc(all, func(e *store.Entry) bool { return !selects(e) })
+	return all[:min(len(all), q.Limit)], len(all) > q.Limit, err
 }

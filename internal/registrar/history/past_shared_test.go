@@ -133,3 +133,49 @@ func TestShared_isNoSuccessIfRunsAreMissingOrTooMany(t *testing.T) {
 		}
 	})
 }
+
+func TestShared_countsForTheEndOfABatch(t *testing.T) {
+	eachStore(t, func(s subject) {
+		p, own := past{s.Store}, func(batch identity.UUID) { s.write(endedAs(journal.RunOK, journal.Run{Batch: batch})) }
+		for state, want := range map[string]queue.Outcome{
+			journal.RunOK: {State: journal.RunOK, Jobs: 2}, journal.RunRunning: {State: journal.RunOK, Jobs: 1},
+			journal.RunFailed: {State: journal.RunFailed}, "dropped": {State: journal.RunLost},
+		} {
+			shared, batch := endedAs(state, journal.Run{}), identity.New()
+			if state != "dropped" {
+				s.write(shared, endedAs(journal.RunFailed, journal.Run{Ancestors: journal.Lineage("").With(shared.ID())}))
+			}
+			size := queue.Size{Batch: batch, Owner: "alice", Jobs: 2, Stopped: true}
+			s.write(&store.Entry{Note: &store.Note{ID: queue.SizeID(batch, "alice"), Kind: store.NoteSize, Owner: "alice", Data: queue.Marshal(size)}})
+			s.link(queue.SizeID(batch, "alice"), shared.ID())
+			if has, err := p.HasBatch(s.Context(), batch, "alice"); !has {
+				s.Errorf("a batch that only shares a run is unknown; error %v", err)
+			}
+			own(batch)
+			if got := sure[*queue.Outcome](s.T)(p.BatchEnd(s.Context(), batch, "alice")); got.State != want.State || got.Jobs != want.Jobs {
+				s.Errorf("with a shared run that is %s, the batch ends as %+v, want %+v", state, got, want)
+			}
+		}
+	})
+}
+
+func TestShared_ofABatchAreListedInPages(t *testing.T) {
+	eachStore(t, func(s subject) {
+		var all []*store.Entry
+		for range 2 * store.FirstLinks {
+			all = append(all, endedAs(journal.RunOK, journal.Run{}))
+		}
+		s.write(all...)
+		q := queue.SharedQuery(identity.New(), "alice")
+		s.link(q.Tree, idsOf(all)...)
+		q.Limit = 5
+		var got []identity.UUID
+		for more := true; more && len(got) <= len(all); q.Before = got[len(got)-1] {
+			page, hasMore, err := past{s.Store}.runsWithShared(s.Context(), q, nodeSnapshot{})
+			got, more = append(got, idsOf(sure[[]*store.Entry](s.T)(page, err))...), hasMore
+		}
+		if want := idsOf(newestFirst(all)); !slices.Equal(got, want) {
+			s.Errorf("the pages have %v, want %v", got, want)
+		}
+	})
+}
