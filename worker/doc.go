@@ -257,7 +257,7 @@
 // With mismatch, a worker says that the job does not fit its code, and promises that the work
 // has not begun. A queued run then goes to other machines, and at last once more to one that has
 // said so, where the error counts. With strict, a worker that would ignore unknown members of the
-// argument should report a mismatch instead.
+// argument should report a mismatch instead, unless they have zero values.
 //
 // code_hash is an optional text of up to 64 bytes, which must change whenever the worker may take
 // other arguments. After two machines with one hash have refused a run, the others with it are skipped.

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"bytes"
 	"context"
 	"encoding"
 	"encoding/json"
@@ -10,6 +9,8 @@ import (
 	"reflect"
 	"strconv"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/jsonzero"
 )
 
 // An Endpoint is a function that a worker serves, see [Func] and [Stream].
@@ -38,8 +39,8 @@ func (e Endpoint) WithLostAfter(d time.Duration) Endpoint {
 // Arguments and results travel as JSON, except that a []byte travels as it is. If the
 // caller sends bytes, Arg may also be an [encoding.BinaryUnmarshaler]; other types get
 // base64 text. An argument that does not fit Arg fails the job as a [BadRequest].
-// A queued run first tries the other machines. Members that Arg lacks are ignored, unless the
-// run has a deploy wait.
+// A queued run first tries the other machines. Members that Arg lacks are ignored. If the
+// run has a deploy wait, that holds only for members with a zero value.
 func Func[Arg, Ret any](name string, run func(ctx context.Context, arg Arg) (Ret, error)) Endpoint {
 	return endpoint(name, false, func(ctx context.Context, _ *Job, arg Arg) (Ret, error) { return run(ctx, arg) })
 }
@@ -75,9 +76,7 @@ func parseArg(call *Frame, arg any) error {
 	if !call.Strict {
 		return json.Unmarshal(text, arg)
 	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
-	return d.Decode(arg)
+	return jsonzero.Decode(text, arg, false /* useNumber */)
 }
 
 // asJSON returns the argument or value of a frame as JSON: raw bytes become base64 text.
