@@ -76,7 +76,7 @@ type Request struct {
 }
 
 // Decode reads the argument into what pointer points to, as the handler of an actor would get it. An unknown field is
-// an error.
+// an error, unless it is zero.
 func (r Request) Decode(pointer any) error {
 	payload, err := value.JSON(r.Arg).Encode(false)
 	if err == nil {

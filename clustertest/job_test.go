@@ -121,7 +121,7 @@ func TestRecorder_notesOnlyValidRunsAndSchedules(t *testing.T) {
 
 func TestRequest_DecodeRefusesUnknownFields(t *testing.T) {
 	t.Parallel()
-	for text, isValid := range map[string]bool{`{"Width":2}`: true, `{"Width":2,"Height":3}`: false} {
+	for text, isValid := range map[string]bool{`{"Width":2}`: true, `{"Width":2,"Height":0}`: true, `{"Width":2,"Height":3}`: false} {
 		var arg struct{ Width int }
 		r := clustertest.Request{Arg: text}
 		if err := r.Decode(&arg); (err == nil) != isValid {

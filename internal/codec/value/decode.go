@@ -17,16 +17,23 @@ type decoder struct {
 	reader
 	modes    *decodeModes
 	fromJSON bool // The CBOR was converted from JSON, see [JSON.decode].
+	walksAll bool // Package cbor has refused an unknown field, so the decoder walks through all containers.
 }
 
 // value reads the next item into v, which is addressable and has the plan p.
 func (d *decoder) value(v reflect.Value, p *plan) (err error) {
+	mustWalk := p.has(walkToDecode) || d.walksAll && p.isContainer()
 	switch {
 	case d.fromJSON && (!p.has(cborForm) || p.hasOnlyCBORForm()):
 		return d.jsonItem(v, p)
-	case !d.fromJSON && !p.has(walkToDecode):
-		d.rest, err = d.modes.first(d.rest, v, p)
-		return err
+	case !d.fromJSON && !mustWalk:
+		rest, err := d.modes.first(d.rest, v, p)
+		if !isUnknownField(err) || !p.isContainer() {
+			d.rest = rest
+			return err
+		}
+		v.SetZero()       // The failed attempt may have set some parts.
+		d.walksAll = true // Another try at each level would take quadratic time.
 	}
 	d.skipMarks()
 	for v.Kind() != reflect.Pointer && d.cut(tagPointer) { // The sender's type is a pointer to ours.
@@ -242,11 +249,8 @@ func (d *decoder) fields(v reflect.Value, p *plan, n uint64) error {
 			return d.field(v, &p.fields[i])
 		case string(name) == selfName && p.pairs != 0 && !d.fromJSON:
 			return d.self(v, p)
-		case d.modes == strict:
-			return refuse("has the unknown field %.60q", name)
 		}
-		_, err = d.item()
-		return err
+		return d.unknownField(name)
 	})
 }
 

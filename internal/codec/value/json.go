@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/base/jsonscan"
+	"github.com/tandem-actors/tandem/internal/base/jsonzero"
 )
 
 // JSON is a value as compact JSON text. It is sent unchanged. A Go endpoint decodes it as package encoding/json
@@ -123,12 +124,15 @@ func (j JSON) decodeStd(v reflect.Value, p *plan, strict bool) error {
 		}
 		return nil
 	}
-	d := json.NewDecoder(bytes.NewReader(j))
-	d.UseNumber()
+	var err error
 	if strict {
-		d.DisallowUnknownFields()
+		err = jsonzero.Decode(j, v.Addr().Interface(), true /* useNumber */)
+	} else {
+		d := json.NewDecoder(bytes.NewReader(j))
+		d.UseNumber()
+		err = d.Decode(v.Addr().Interface())
 	}
-	if err := d.Decode(v.Addr().Interface()); err != nil {
+	if err != nil {
 		return plainError(err)
 	}
 	return convertNumbers(v, p)

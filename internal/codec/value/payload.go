@@ -133,8 +133,8 @@ func appendBytes(b, data []byte) []byte {
 // errUntyped is the error of raw bytes that arrive where another type is expected.
 var errUntyped = errors.New("bytes have arrived: both sides must declare the same type")
 
-// Decode decodes a payload into the value that into points to. If isStrict is set, unknown struct fields are an
-// error. isOld reports whether data is from a node of an earlier release, and is called only if that matters.
+// Decode decodes a payload into the value that into points to. If isStrict is set, an unknown struct field is an error,
+// unless it is zero. isOld reports whether data is from a node of an earlier release, and is called only if that matters.
 func Decode(data []byte, into any, isStrict bool, isOld func() bool) error {
 	modes := lenient
 	if isStrict {

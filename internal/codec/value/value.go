@@ -41,7 +41,7 @@ var (
 	// epochTimes encodes times as seconds since 1970. It is for times that RFC 3339 cannot express.
 	epochTimes = encMode(cbor.TimeUnixDynamic)
 
-	// strict rejects struct fields that the type does not have.
+	// strict rejects struct fields that the type does not have. A [decoder] then ignores those that are zero.
 	strict = newDecodeModes(cbor.ExtraDecErrorUnknownField)
 	// lenient ignores such fields.
 	lenient = newDecodeModes(cbor.ExtraDecErrorNone)
@@ -144,7 +144,7 @@ func (e *encoder) root(v any, declared reflect.Type) error {
 // Unmarshal decodes data into the value that into points to. It ignores unknown struct fields.
 func Unmarshal(data []byte, into any) error { return lenient.decode(data, into, false) }
 
-// UnmarshalStrict decodes data into the value that into points to. Unknown struct fields are an error.
+// UnmarshalStrict decodes data into the value that into points to. An unknown struct field is an error, unless it is zero.
 func UnmarshalStrict(data []byte, into any) error { return strict.decode(data, into, false) }
 
 // decode decodes data into the value that into points to, and refuses a value that does not fit. roundsFloats is that
@@ -163,7 +163,8 @@ func (m *decodeModes) decode(data []byte, into any, roundsFloats bool) error {
 func (m *decodeModes) unmarshal(data []byte, v reflect.Value, p *plan) (err error) {
 	defer catch(&err) // A user's unmarshaler may panic on data from another process.
 	if !p.has(walkToDecode) {
-		if err = m[0].Unmarshal(data, v.Addr().Interface()); err == nil || !p.has(holdsAny) {
+		err = m[0].Unmarshal(data, v.Addr().Interface())
+		if err == nil || !p.has(holdsAny) && !isUnknownField(err) {
 			return err
 		}
 		v.SetZero() // The failed attempt may have set some parts.
@@ -171,7 +172,7 @@ func (m *decodeModes) unmarshal(data []byte, v reflect.Value, p *plan) (err erro
 	if err := m[0].Wellformed(data); err != nil {
 		return err
 	}
-	d := decoder{reader: reader{data}, modes: m}
+	d := decoder{reader: reader{data}, modes: m, walksAll: isUnknownField(err)}
 	return d.value(v, p)
 }
 
@@ -184,6 +185,9 @@ func (m *decodeModes) first(data []byte, v reflect.Value, p *plan) (rest []byte,
 	}
 	v.SetZero() // The failed attempt may have set some parts.
 	rest, other := m[1].UnmarshalFirst(data, into)
+	if isUnknownField(other) { // The first mode has only failed on a key.
+		return nil, other
+	}
 	if other != nil {
 		return nil, err
 	}
