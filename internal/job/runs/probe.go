@@ -3,11 +3,15 @@ package runs
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // probe is an endpoint that no actor has. Lookups do not say which endpoints an actor has, but the refusal of a missing
@@ -29,7 +33,23 @@ func Probe(ctx context.Context, p *cluster.Portal) (Endpoints, bool) {
 	}
 	_, names, _ := strings.Cut(err.Error(), fmt.Sprintf("actor %q declares ", p.ID().Name))
 	names, _, _ = strings.Cut(names, fmt.Sprintf(", not %q", probe))
+	if strings.Contains(names, "\n") { // No name has a line break. The text was too long, and its middle is missing.
+		return describeEndpoints(ctx, p, Endpoints(names))
+	}
 	return Endpoints(names), true
+}
+
+// describeEndpoints asks the node of a Go actor for the endpoints of p. For a pool or a node of release 0.5.0, it returns
+// the names that are known from the refusal.
+func describeEndpoints(ctx context.Context, p *cluster.Portal, known Endpoints) (Endpoints, bool) {
+	const describe = cluster.Func[identity.UUID, goworker.Description](goworker.DescribeEndpoint)
+	probing, end := refusals.Probing(calls.Unrecorded(ctx))
+	defer end()
+	d, err := describe.Call(probing, p, p.ID().UUID)
+	if len(d) == 0 {
+		return known, err == nil || p.Refused(err, cluster.ErrNoEndpoint)
+	}
+	return Endpoints(`"` + strings.Join(slices.Sorted(maps.Keys(d)), `", "`) + `"`), true
 }
 
 // Check returns an error that matches [cluster.ErrNoEndpoint] if e lacks the endpoint. e is a text with the names of
