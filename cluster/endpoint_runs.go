@@ -15,7 +15,8 @@ import (
 
 // WithLimit returns the same endpoint, of which one actor does at most so many runs at once. The others wait in the
 // queue, which costs them no retry and none of their timeout. Zero sets no limit, except that the functions of a
-// [Mailbox] take one run at a time. Calls are never limited, nor is the work of an entity.
+// [Mailbox] take one run at a time. Calls are never limited, nor is the work of an entity. [ShareLimit] gives several
+// endpoints one limit.
 //
 // A run counts until its handler has returned, also while that waits for another run, and after it was abandoned. So a
 // handler should not wait for runs of its own endpoint or mailbox. If such waits hold the whole limit or the mailbox, and
@@ -35,7 +36,7 @@ func (e Endpoint) WithLimit(runs int) Endpoint {
 // WithPrefetch returns the same endpoint, for which a node may take up to 32 short runs of each owner from the queue
 // before its limit lets them begin. They then need not wait for the store one by one. If the machine never returns,
 // they are lost like the runs that had begun. So prefetch is off by default.
-// It has no effect without [Endpoint.WithLimit] or a [Mailbox].
+// It has no effect without [Endpoint.WithLimit], [ShareLimit] or a [Mailbox].
 func (e Endpoint) WithPrefetch(on bool) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		p.Prefetch = &on

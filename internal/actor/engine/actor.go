@@ -239,6 +239,9 @@ func (n *Node) Enter(a *Actor, endpoints []driver.Endpoint, above func(time.Dura
 	if n.actors[a.ID.UUID] != nil { // For example, a service is provided twice: its UUID follows from its name.
 		return fmt.Errorf("%w: the node has it already", fault.ErrMisuse)
 	}
+	if err := n.checkSharedLimits(a); err != nil {
+		return err
+	}
 	if err := a.term.adopt(a); err != nil {
 		return err
 	}

@@ -34,7 +34,44 @@ func (a *Actor) checkPolicy(e *driver.Endpoint) error {
 	if p.Schedule != nil && lease.IsEntity(a.ID.Name) {
 		return fmt.Errorf("%w: an entity cannot declare a schedule: add one for its key with Func.Schedule", fault.ErrMisuse)
 	}
+	if p.Shared != nil && lease.IsEntity(a.ID.Name) {
+		return fmt.Errorf("%w: no limit holds for the work of an entity: leave out ShareLimit, or queue the work at an ordinary actor", fault.ErrMisuse)
+	}
+	if p.Shared != nil && p.Limit > 0 {
+		return fmt.Errorf("%w: it has both WithLimit and ShareLimit: give it only one of them", fault.ErrMisuse)
+	}
 	return p.Err
+}
+
+// sharedLimitOf returns the limit that e shares with other endpoints, or nil.
+func sharedLimitOf(e *driver.Endpoint) *goworker.SharedLimit {
+	if e.Runs == nil {
+		return nil
+	}
+	return e.Runs.Shared
+}
+
+// checkSharedLimits returns an error if a live actor has one of the shared limits of a, which is about to enter. The queue
+// orders the runs of each actor by themselves, so priorities would not apply across that limit. n.mu is held.
+func (n *Node) checkSharedLimits(a *Actor) error {
+	limits := make(map[*goworker.SharedLimit]bool)
+	for i := range a.endpoints {
+		if limit := sharedLimitOf(&a.endpoints[i]); limit != nil {
+			limits[limit] = true
+		}
+	}
+	if len(limits) == 0 {
+		return nil
+	}
+	for _, other := range n.actors {
+		for i := range other.endpoints {
+			if limits[sharedLimitOf(&other.endpoints[i])] && !other.IsEnding() {
+				return fmt.Errorf("%w: it shares a limit with the actor %q of this node, but only the endpoints of one actor can share a limit: "+
+					"give all of them to one actor, or call ShareLimit for each actor to get separate limits", fault.ErrMisuse, other.ID.Name)
+			}
+		}
+	}
+	return nil
 }
 
 // Describe says how the endpoints of a do runs. a may be nil.
@@ -60,7 +97,11 @@ func (a *Actor) Describe() goworker.Description {
 // laneOf returns the name and the number of the slots for the runs of e, or zeros if these have no limit. A lane has the
 // name of its first endpoint.
 func (a *Actor) laneOf(e *driver.Endpoint) (name string, size int) {
-	hasLimit := func(e *driver.Endpoint) bool { return e.Runs != nil && e.Runs.Limit > 0 }
+	if limit := sharedLimitOf(e); limit != nil {
+		first := slices.IndexFunc(a.endpoints, func(other driver.Endpoint) bool { return sharedLimitOf(&other) == limit })
+		return a.endpoints[first].Name, limit.Runs
+	}
+	hasLimit := func(e *driver.Endpoint) bool { return e.Runs != nil && (e.Runs.Limit > 0 || e.Runs.Shared != nil) }
 	if hasLimit(e) {
 		return e.Name, e.Runs.Limit
 	}
@@ -89,9 +130,20 @@ type SlotTable struct {
 	claimed map[identity.UUID]*Slot // The open slots whose calls have arrived, by run.
 }
 
+// A laneKey identifies a lane by its shared limit, or else by its actor and its name.
 type laneKey struct {
-	actor *Actor
-	name  string
+	shared *goworker.SharedLimit // The handlers of an ending actor still count for its successor.
+	actor  *Actor
+	name   string
+}
+
+// laneKeyOf returns the key and the size of the lane of e. The size is zero if e has none.
+func (a *Actor) laneKeyOf(e *driver.Endpoint) (key laneKey, size int) {
+	if limit := sharedLimitOf(e); limit != nil {
+		return laneKey{shared: limit}, limit.Runs
+	}
+	name, size := a.laneOf(e)
+	return laneKey{actor: a, name: name}, size
 }
 
 // A callKey identifies the call of a run.
@@ -127,11 +179,10 @@ func (t *SlotTable) Open(a *Actor, endpoint string, manager identity.NodeID) (*S
 
 // join adds a user to the lane of e, and returns that lane or nil. t.mu is held.
 func (t *SlotTable) join(a *Actor, e *driver.Endpoint) *lane {
-	name, size := a.laneOf(e)
+	key, size := a.laneKeyOf(e)
 	if size == 0 {
 		return nil
 	}
-	key := laneKey{a, name}
 	if t.lanes[key] == nil {
 		t.lanes[key] = &lane{key: key, taken: make(chan struct{}, size)}
 	}

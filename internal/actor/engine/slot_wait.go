@@ -42,10 +42,10 @@ func (t *SlotTable) BeginWait(ctx context.Context, w *RunWait, endpoint string) 
 	if own == nil {
 		return false
 	}
-	name, _ := a.laneOf(e)
+	key, _ := a.laneKeyOf(e)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s, l := t.claimed[own.Run], t.lanes[laneKey{a, name}]
+	s, l := t.claimed[own.Run], t.lanes[key]
 	if s == nil || l == nil || s.lane != l {
 		return false
 	}

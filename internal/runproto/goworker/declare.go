@@ -21,11 +21,15 @@ const RedeclareEvery = 30 * time.Second
 // A Policy is what a program declares for the runs of an endpoint.
 type Policy struct {
 	Limit    int
+	Shared   *SharedLimit // Nil unless it shares a limit with other endpoints.
 	Prefetch *bool
 	Defaults runopt.Plain
 	Schedule *Schedule
 	Err      error // The first mistake in it.
 }
+
+// A SharedLimit is one limit for all endpoints whose policies point to it.
+type SharedLimit struct{ Runs int }
 
 // A Schedule is one that an endpoint declares.
 type Schedule struct {

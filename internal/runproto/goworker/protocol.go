@@ -13,6 +13,7 @@
 package goworker
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -31,11 +32,22 @@ const (
 // A Description has the endpoints of an actor, by name. It is empty for a pool, and for an actor that has ended.
 type Description map[string]*Endpoint
 
+// InLane returns the sorted names of the endpoints of a lane.
+func (d Description) InLane(lane string) (names []string) {
+	for name, e := range d {
+		if e != nil && e.Lane == lane {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // An Endpoint says how an endpoint does runs.
 type Endpoint struct {
 	Defaults runopt.Plain
-	// Lane names the slots for which its runs wait. The functions of one mailbox share a lane, unless they have limits of
-	// their own. It is empty if the runs have no limit.
+	// Lane names the slots for which its runs wait. Endpoints with a [SharedLimit] share a lane. So do the functions of one
+	// mailbox that have no other limit. It is empty if the runs have no limit.
 	Lane       string
 	IsDeclared bool // Its program has declared a limit, defaults or a schedule.
 	IsTask     bool

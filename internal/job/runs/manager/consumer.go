@@ -174,6 +174,7 @@ type request struct {
 	reservations [][]*reservation // For each Want.
 	offers       []int            // For each Want, how many offers its reserver had got.
 	sent         process.Instant
+	laneBytes    int // The estimated size of the Wants for lanes.
 }
 
 // wantOf returns the index of the Want of s, which it adds if necessary. The manager's lock is held.
@@ -360,6 +361,8 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 			return false
 		// s.pool is nil unless the actor is a pool of this node.
 		case s.pool != nil && !s.isLent() && busy[s.pool] >= s.pool.Capacity():
+			return false
+		case !req.reserveRoom(s):
 			return false
 		}
 		i := req.wantOf(s)

@@ -62,7 +62,7 @@ func (pf *prefetcher) addWants(req *request) {
 		}
 		// Half of the node's room is left to runs that have workers.
 		room := (pf.m.roomFor(s.key.Owner) - req.workers() - pf.count) / 2
-		if n := min(s.prefetched.missing(c.now()), room-asked); n > 0 {
+		if n := min(s.prefetched.missing(c.now()), room-asked); n > 0 && req.reserveRoom(s) {
 			want = req.wantOf(s)
 			req.Wants[want].Prefetch, s.prefetched.isRecalled = n, false
 			asked += n

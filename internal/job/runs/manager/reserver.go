@@ -50,7 +50,7 @@ type reserver struct {
 	offer        queue.Offer // Its Runs is how many more this node could get.
 	offerCount   int         // How many offers have come.
 	offeredAt    time.Time
-	serves       []string // The endpoints of the offer that the actor has.
+	serves       []string // The endpoints of the offer that the actor has, or all those of the lane.
 	reservations int      // Workers that it has found, and for which it has no answer yet.
 	starting     int      // Runs that it has got, and that have not begun.
 	isUnlimited  bool     // The actor has no queue: it always has room, or it holds slots.
@@ -260,6 +260,9 @@ func (r *reserver) hasRoom() bool {
 // endpoints the actor serves, and tells the dispatcher about the others. If the actor serves none, the offer is
 // dropped. *checked is the number of the last checked offer, so that each is checked once.
 func (r *reserver) checkOffer(checked *int) (servesAny bool) {
+	if r.isForLane() { // Only this goroutine sets what that reads.
+		return true
+	}
 	r.consumer.mu.Lock()
 	o, offers := r.offer, r.offerCount
 	r.consumer.mu.Unlock()

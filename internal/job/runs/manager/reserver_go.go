@@ -37,6 +37,33 @@ func (r *reserver) learnActor() (ok bool) {
 		r.isUnlimited = true
 		r.setOffer(r.offer)
 	}
+	if r.isForLane() {
+		r.serves = d.InLane(r.key.lane)
+	}
+	return true
+}
+
+// isForLane reports whether r serves a known lane. It then asks for the runs of all its endpoints, and not only of the
+// offered ones. While r waits for a slot, another endpoint may get a run that must begin first.
+func (r *reserver) isForLane() bool { return r.key.lane != "" && len(r.described) > 0 }
+
+// wantOverhead is about how many bytes an endpoint adds to a Want, besides its name.
+const wantOverhead = 64
+
+// reserveRoom reports whether req may ask for the runs of s, and counts the size of that Want. A lane may have hundreds
+// of endpoints, and each owner has a Want for it. Those that do not fit go with a later request. The manager's lock is held.
+func (req *request) reserveRoom(s *reserver) bool {
+	if !s.isForLane() || slices.Contains(req.reservers, s) {
+		return true
+	}
+	size := 0
+	for _, name := range s.serves {
+		size += 3*len(name) + wantOverhead // The name is also a key of the defaults and of the leases.
+	}
+	if req.laneBytes > 0 && req.laneBytes+size > s.consumer.dispatcher.Bus.MaxPayload()/4 {
+		return false
+	}
+	req.laneBytes += size
 	return true
 }
 
