@@ -1,8 +1,9 @@
-"""queue never holds a web request. Where a limit must pass, the other side never answers."""
+"""No short request holds a web request. Where a limit must pass, the other side never answers."""
 
 import asyncio
 import socket
 import threading
+import time
 import uuid
 
 import pytest
@@ -129,3 +130,81 @@ def test_the_limit_ends_a_lookup(queue, monkeypatch):
         queue("http://localhost:1", 0.05)
     over.set()
     assert not caught.value.may_exist
+
+
+def mail_run(url, limit):
+    app = tandem.App("mail", queue_timeout=limit)
+    app.connect(url, retry=6000)
+
+    @app.function
+    def send() -> None: ...
+
+    return send.attach("x")
+
+
+def read_output(client):
+    with client.attach("x", follow=False) as job:
+        return list(job)
+
+
+SHORT_REQUESTS = {
+    "get_run": lambda client: client.get_run("x"),
+    "runs": lambda client: client.runs(tree="x"),
+    "wait": lambda client: client.wait("x", timeout=0.01),
+    "attach": read_output,
+    "cancel": lambda client: client.cancel("x", chain=True),
+    "retry": lambda client: client.retry("x"),
+    "get_batch": lambda client: client.get_batch("x"),
+    "set_batch_size": lambda client: client.set_batch_size("x", 1),
+    "retry_batch": lambda client: client.retry_batch("x"),
+    "schedules": lambda client: client.schedules(),
+}
+
+
+@pytest.mark.parametrize("reply", [b"", NO_MAJORITY], ids=["frozen", "no store"])
+@pytest.mark.parametrize("name", SHORT_REQUESTS)
+def test_the_limit_ends_each_short_request(name, reply, answering, monkeypatch):
+    monkeypatch.setattr("tandem._gateway.PROBED_SILENCE", 6000)
+    client = tandem.Client(answering(reply), retry=6000, queue_timeout=0.1)
+    with client, pytest.raises((tandem.Timeout, tandem.Unavailable, tandem.ConnectionLost)):
+        SHORT_REQUESTS[name](client)
+
+
+@pytest.mark.parametrize("name", ["status", "cancel", "retry"])
+def test_the_limit_of_an_app_holds_for_its_runs(name, answering):
+    method = getattr(mail_run(answering(b""), 0.1), name)
+    for ask in method, lambda: asyncio.run(method.aio()):
+        with pytest.raises((tandem.Timeout, tandem.ConnectionLost)):
+            ask()
+
+
+def test_a_job_outlasts_the_limit(answering, monkeypatch):
+    monkeypatch.setenv("TANDEM_JOB_ID", "j")
+    with tandem.Client(answering(NO_MAJORITY, answer(RUN)), queue_timeout=0.001) as client:
+        assert client.get_run("x").id == "x"
+
+
+def test_a_cancel_waits_while_the_gateway_lives(server):  # noqa: F811
+    limit, heads = 1.0, []
+
+    def handle(peer):
+        while head := peer.request():
+            if "DELETE" in str(head):
+                heads.append(str(head).lower())
+                time.sleep(2 * limit)
+            peer.socket.sendall(answer({"descendants": 3}))
+
+    assert mail_run(server(handle), limit).cancel(tree=True).descendants == 3
+    assert len(heads) == 1
+    assert "x-tandem-max-silence" in heads[0]
+
+
+def test_a_failed_cancel_says_whether_it_is_stored(answering):
+    kept = {"status": 502, "code": "unreachable", "detail": "the cancel is kept", "hint": "see node w"}
+    for replies, text in (
+        ([NO_MAJORITY], "is not stored"),
+        ([LOST, NO_MAJORITY], "may have arrived"),
+        ([answer(kept, 502, PROBLEM)], r"is kept \(see node w\)"),
+    ):
+        with pytest.raises(tandem.Error, match=text):
+            mail_run(answering(*replies), 1).cancel()

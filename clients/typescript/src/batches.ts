@@ -1,5 +1,6 @@
 // Batches: runs that are counted, paused, limited and repeated together.
 
+import type { Limits } from "./connection.js";
 import type { Gateway } from "./gateway.js";
 import { patiently, type Run, type RunState } from "./runs.js";
 
@@ -88,7 +89,7 @@ function pathOf(batch: string): string[] {
 }
 
 export function get(gateway: Gateway, batch: string, { by, signal }: BatchOptions): Promise<Batch> {
-  return gateway.json({ method: "GET", path: pathOf(batch), query: { by }, signal });
+  return gateway.json({ method: "GET", path: pathOf(batch), query: { by }, signal, deadline: gateway.briefDeadline() });
 }
 
 export function change(
@@ -98,24 +99,25 @@ export function change(
   { by, signal }: BatchOptions,
   atOnce?: number,
 ): Promise<Batch> {
-  return gateway.json({ method: "POST", path: [...pathOf(batch), action], query: { by, at_once: atOnce }, signal });
+  const query = { by, at_once: atOnce };
+  return gateway.json({ method: "POST", path: [...pathOf(batch), action], query, signal, deadline: gateway.briefDeadline() });
 }
 
 export async function setSize(gateway: Gateway, batch: string, size: number, signal?: AbortSignal): Promise<void> {
-  await gateway.json({ method: "POST", path: [...pathOf(batch), "size"], query: { size }, signal });
+  await gateway.json({ method: "POST", path: [...pathOf(batch), "size"], query: { size }, signal, deadline: gateway.briefDeadline() });
 }
 
 export function retry(gateway: Gateway, batch: string, options: RetryOptions): Promise<Retried> {
-  return sendRetry(gateway, pathOf(batch), options);
+  return sendRetry(gateway, pathOf(batch), options, { patience: gateway.patience }); // A large batch may take long.
 }
 
 export function retryRun(gateway: Gateway, id: string, options: RetryOptions): Promise<Run> {
-  return sendRetry(gateway, ["runs", id], options);
+  return sendRetry(gateway, ["runs", id], options, { deadline: gateway.briefDeadline() });
 }
 
-function sendRetry<T>(gateway: Gateway, of: string[], options: RetryOptions): Promise<T> {
+function sendRetry<T>(gateway: Gateway, of: string[], options: RetryOptions, limits: Limits): Promise<T> {
   const { by, signal, also, env, noInput, dryRun } = options;
   const body = JSON.stringify({ also, env, no_input: noInput, dry_run: dryRun });
   const [path, headers] = [[...of, "retry"], { "Content-Type": "application/json" }];
-  return patiently(gateway, { method: "POST", path, query: { by }, headers, body, signal, silence: Infinity });
+  return patiently(gateway, { method: "POST", path, query: { by }, headers, body, signal, silence: Infinity, ...limits });
 }

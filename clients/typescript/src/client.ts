@@ -214,7 +214,8 @@ export class Client {
 
   /** Returns a run as it is now. */
   async getRun<Result = unknown>(run: RunID, options: { signal?: AbortSignal } = {}): Promise<runs.Run<Result>> {
-    return this.#gateway().json({ method: "GET", path: ["runs", idOf(run)], signal: options.signal });
+    const gateway = this.#gateway();
+    return gateway.json({ method: "GET", path: ["runs", idOf(run)], signal: options.signal, deadline: gateway.briefDeadline() });
   }
 
   /** Returns a run when it is over, however it has ended. */

@@ -30,6 +30,8 @@ export interface Limits {
   withdrawn?: AbortSignal;
   /** How many milliseconds the gateway may be silent. With Infinity, it must answer other requests meanwhile. */
   silence?: number;
+  /** Shortens silence, and the time for repeating the request, to so many milliseconds. */
+  patience?: number;
   /** When the work must have begun, by performance.now. */
   deadline?: number;
 }
@@ -52,11 +54,13 @@ export class RequestConnection {
   authorization: string | null = null;
   /** The gateway to which the request goes. It changes if that takes no connection. */
   peer: Peer;
+  readonly #patience: number;
   readonly #control = new AbortController();
   readonly #undo: (() => void)[];
   #stopDeadline: () => void;
 
-  constructor({ signal, withdrawn, silence = maxSilence, deadline = Infinity }: Limits, peer: Peer) {
+  constructor({ signal, withdrawn, silence = maxSilence, patience = Infinity, deadline = Infinity }: Limits, peer: Peer) {
+    this.#patience = patience;
     this.peer = peer;
     this.silence = silence;
     this.#undo = [
@@ -122,8 +126,10 @@ export class RequestConnection {
   /** Closes the connection after its time of silence, and returns the function that prevents it. */
   #watchConnection(): () => void {
     // After a pause of this process, timers run before waiting data is read. So a second timer follows the first.
-    let stopTimer = after(this.silence - 1000, () => {
-      stopTimer = after(1000, () => this.#closeAsSilent(this.silence));
+    const silence = Math.min(this.silence, this.#patience);
+    const last = Math.min(1000, silence / 2);
+    let stopTimer = after(silence - last, () => {
+      stopTimer = after(last, () => this.#closeAsSilent(silence));
     });
     return () => stopTimer();
   }
@@ -131,14 +137,15 @@ export class RequestConnection {
   /** Closes the connection if the gateway gives no sign of life, and returns the function that prevents it. */
   #watchPeer(): () => void {
     let [signs, silent] = [this.peer.signs, 0];
+    const interval = Math.min(probeInterval, this.#patience / 4);
     const check = (): void => {
-      silent = signs === this.peer.signs ? silent + probeInterval : 0;
+      silent = signs === this.peer.signs ? silent + interval : 0;
       signs = this.peer.signs;
-      if (silent >= maxSilence) return this.#closeAsSilent(silent);
+      if (silent >= Math.min(maxSilence, this.#patience)) return this.#closeAsSilent(silent);
       if (silent > 0) this.peer.probe(this.signal, this.authorization);
-      stopTimer = after(probeInterval, check);
+      stopTimer = after(interval, check);
     };
-    let stopTimer = after(probeInterval, check);
+    let stopTimer = after(interval, check);
     return () => stopTimer();
   }
 

@@ -235,3 +235,10 @@ export function errorOf(problem: Problem): TandemError {
   if (status === 404 || status === 410) return new NotFound(problem);
   return status >= 400 && status < 500 && status !== 429 ? new BadRequest(problem) : new TandemError(problem);
 }
+
+/** Adds a clause to the message of error. */
+export function extend(error: Error, clause: string): void {
+  const before = error.message;
+  error.message += `; ${clause}`;
+  error.stack &&= error.stack.replace(before, () => error.message); // Logs show the stack, which has a copy.
+}

@@ -3,6 +3,7 @@ import { ConnectionLost, errorOf, type Problem, TandemError, Timeout, Unavailabl
 import { type Frame, FrameParser } from "./frames.js";
 import { latin1, parse } from "./json.js";
 import { Outage, type Pause } from "./outage.js";
+import { findParent } from "./parent.js";
 import { isBrowser } from "./platform.js";
 import type { Route, Server } from "./route.js";
 import { Search } from "./search.js";
@@ -82,11 +83,26 @@ export class Gateway {
 
   /** Returns when the start of a queued run must end if it begins now, by performance.now. */
   queueDeadline(): number {
+    return performance.now() + this.#queueTimeout();
+  }
+
+  /** The limit of short requests, in milliseconds. In a job, they outlast the restart of a server. */
+  get patience(): number {
+    const limit = this.#queueTimeout();
+    return limit < Infinity && findParent().jobId ? Infinity : limit;
+  }
+
+  /** Returns when a short request must end if it begins now, by performance.now. */
+  briefDeadline(): number {
+    return performance.now() + this.patience;
+  }
+
+  #queueTimeout(): number {
     const { queueTimeout = Infinity } = this.#route.options;
     if (typeof queueTimeout !== "number" || !(queueTimeout > 0)) {
       throw new RangeError(`queueTimeout is ${queueTimeout}, but must be a number of milliseconds above 0`);
     }
-    return performance.now() + queueTimeout;
+    return queueTimeout;
   }
 
   get clock(): Route["clock"] {
@@ -101,7 +117,7 @@ export class Gateway {
 
   /** Sends a request and returns its answer. It repeats a POST that may have begun only if isSafe says so. */
   async json<T>(request: Request, isSafe?: (error: unknown, isSilent: boolean) => boolean): Promise<T> {
-    const pause = this.retries(request.signal, request.deadline);
+    const pause = this.retries(request.signal, request.deadline, request.patience);
     for (;;) {
       const connection = new RequestConnection(request, this.#route);
       try {
@@ -112,7 +128,8 @@ export class Gateway {
         if (request.isSentOnce) throw error;
         const isFull = error instanceof Unavailable && error.type === "queue_full";
         if (isFull && !request.headers?.["X-Tandem-Batch"]) throw error; // A batch may be larger than the queue.
-        await pause(error, request.method !== "POST" || isSafe?.(error, connection.isSilent));
+        const mayRepeat = isSafe?.(error, connection.isSilent);
+        await pause(error, request.method !== "POST" || mayRepeat);
       } finally {
         connection.close();
       }
@@ -162,7 +179,8 @@ export class Gateway {
    * Returns a function to call after each failed attempt. That waits for the next attempt, or throws the error if there
    * is to be none. A request that is safe to repeat is also repeated after a lost connection.
    */
-  retries(signal?: AbortSignal, deadline = Infinity): Pause {
+  retries(signal?: AbortSignal, deadline = Infinity, patience = Infinity): Pause {
+    const begun = performance.now();
     let since: number | undefined;
     let step = 50;
     let closes = 0;
@@ -170,8 +188,10 @@ export class Gateway {
       if (!(error instanceof Unavailable || (isSafe && error instanceof ConnectionLost))) throw error;
       if (error.code === "busy" && !isSafe && !this.#route.waits) throw error;
       const now = performance.now();
+      // Only a connection that is refused or breaks has not used up a part of the patience.
+      if (error.cause === undefined && now >= begun + patience / 2) throw error;
       const mayBeRight = this.#route.hasAnswered || (isClosed(error.cause) && ++closes <= earlyCloses);
-      const retry = Math.min(this.#route.options.retry ?? 30_000, mayBeRight ? Infinity : firstContact);
+      const retry = Math.min(this.#route.options.retry ?? 30_000, mayBeRight ? Infinity : firstContact, patience);
       const left = (since ??= now) + retry - now;
       if (left <= 0) throw error;
       step = Math.min(step * 2, Math.max(1000, error instanceof Unavailable ? error.retryAfter : 0));

@@ -42,7 +42,11 @@ export interface ClientOptions {
    * gateway has never answered. If it is given, it also limits how long `wait` and `attach` bear an outage.
    */
   retry?: number;
-  /** How many milliseconds the whole start of a queued run may take, whatever holds it up. Set it in a web app. */
+  /**
+   * How many milliseconds the start of a queued run, or a request about runs, batches or schedules may take. Set it in a
+   * web app. For `cancel`, `retryBatch` and `attach` without `follow`, it limits only silence, so a cancel still waits
+   * for a job that cleans up.
+   */
   queueTimeout?: number;
   /**
    * Is called when `wait` or `attach` has not reached its run for 3 seconds, and then every 5 minutes. By default, the

@@ -267,7 +267,7 @@ export async function start(gateway: Gateway, plain: Request, parent: Parent, op
 export function list(gateway: Gateway, { state, since, until, signal, ...rest }: RunFilter): Promise<RunList> {
   const time = (t?: Date | string): string | undefined => (t instanceof Date ? t.toISOString() : t);
   const query = { ...rest, state: state?.toString(), since: time(since), until: time(until) };
-  return gateway.json({ method: "GET", path: ["runs"], query, signal });
+  return gateway.json({ method: "GET", path: ["runs"], query, signal, deadline: gateway.briefDeadline() });
 }
 
 /** How long one request waits for the end of a run. That is less than the silence which clients and proxies bear. */
@@ -299,7 +299,7 @@ async function poll<Result>(gateway: Gateway, id: string, options: WaitOptions):
   const deadline = performance.now() + timeout;
   const detail = `the gateway at ${gateway.name} has not told of run ${id} in ${timeout} ms`;
   const expired = (cause?: unknown): Error => new Timeout({ code: "deadline", detail }, { cause });
-  return within({ signal: options.signal, deadline: deadline + waitSlack }, expired, async (signal) => {
+  return within({ signal: options.signal, deadline: deadline + Math.min(waitSlack, gateway.patience) }, expired, async (signal) => {
     const outage = gateway.outage(signal, deadline);
     for (; ; await sleep(100, signal)) {
       const query = { wait: duration(Math.max(0, Math.min(maxPoll, deadline - performance.now())), "timeout"), tree };
@@ -322,28 +322,31 @@ async function poll<Result>(gateway: Gateway, id: string, options: WaitOptions):
 
 /** Cancels a run, a batch or a request. It resolves when the work has ended, however long that takes. */
 export async function cancel(gateway: Gateway, id: string, why: CancelOptions, signal?: AbortSignal): Promise<CancelAnswer> {
+  const { patience } = gateway;
   try {
-    return await sendCancel(gateway, { signal, path: ["runs", id] }, why);
+    return await sendCancel(gateway, { signal, patience, path: ["runs", id] }, why);
   } catch (error) {
     if (!(error instanceof NotFound)) throw error;
-    return sendCancel(gateway, { signal, path: ["contexts", id] }, why);
+    return sendCancel(gateway, { signal, patience, path: ["contexts", id] }, why);
   }
 }
 
 /** Reads the output of a run, and attaches again after the last frame if the connection is lost. */
 export function attach<Value, Result>(gateway: Gateway, id: string, parent: Parent, opts: AttachOptions): Promise<Job<Value, Result>> {
+  const patience = opts.follow === false ? gateway.patience : Infinity;
+
   async function* frames(_: AbortSignal, signal: AbortSignal): AsyncGenerator<Frame, void> {
     const free = await gateway.reserve(1, { signal });
     try {
       const outage = opts.follow === false ? undefined : gateway.outage(signal);
-      for (let { after, tail } = opts, pause = gateway.retries(signal); ; ) {
+      for (let { after, tail } = opts, pause = gateway.retries(signal, Infinity, patience); ; ) {
         await pageShown(signal);
         const [attempt, left] = [new AbortController(), pageLeft()]; // A page that was left must not count as attached.
         const undo = [signal, left].map((each) => onAbort(each, (reason) => attempt.abort(reason)));
         try {
           const path = ["runs", id, "events"];
           const query = { after, tail, follow: opts.follow, attempt: opts.attempt, logs: opts.onLog && true };
-          for await (const frame of gateway.frames({ method: "GET", path, query, signal: attempt.signal })) {
+          for await (const frame of gateway.frames({ method: "GET", path, query, patience, signal: attempt.signal })) {
             if (frame.type === "end" && !frame.run) { // Only the connection has ended.
               const problem = { status: 502, detail: "the gateway has ended the stream", ...frame.problem };
               throw errorOf(problem.status === 429 ? { ...problem, begun: false } : problem);
@@ -351,7 +354,7 @@ export function attach<Value, Result>(gateway: Gateway, id: string, parent: Pare
             if (frame.seq) [after, tail] = [frame.seq, undefined];
             if (frame.type === "started") {
               tail = undefined; // Another tail would leave out what the run writes during an outage.
-              pause = gateway.retries(signal);
+              pause = gateway.retries(signal, Infinity, patience);
               outage?.end();
             }
             if (frame.progress) opts.onProgress?.(frame.progress);

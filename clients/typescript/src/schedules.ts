@@ -79,7 +79,8 @@ const pageSize = 1024;
 
 export async function list(gateway: Gateway, { by, name, signal }: ScheduleOptions & { name?: string }): Promise<Schedule[]> {
   type Page = { schedules: Schedule[]; next?: string };
-  const get = (query: object): Promise<Page> => send(gateway, { method: "GET", path: ["schedules"], query: { by, ...query }, signal });
+  const get = (query: object): Promise<Page> =>
+    send(gateway, { method: "GET", path: ["schedules"], query: { by, ...query }, signal, deadline: gateway.briefDeadline() });
   let all: Schedule[] = [];
   try {
     let after: string | undefined;

@@ -1,6 +1,6 @@
 // Gives a run its id, so that its start can be repeated.
 
-import { ConnectionLost, TandemError, Timeout, Unavailable } from "./errors.js";
+import { ConnectionLost, extend, TandemError, Timeout, Unavailable } from "./errors.js";
 import type { Gateway, Request } from "./gateway.js";
 
 let lastTicks = 0n;
@@ -24,10 +24,8 @@ export async function sendStart<T>(gateway: Gateway, request: Request, chosen: s
     if (!(error instanceof TandemError)) throw error;
     error.mayExist = error.runId !== undefined || isUnanswered(error) || error.code === "key-running";
     const mayPass = error instanceof Unavailable || error instanceof Timeout;
-    const before = error.message;
-    if (error.mayExist) error.message += `; the run ${error.runId ? error.runId + " " : ""}may exist`;
-    else if (mayPass && request.headers?.["X-Tandem-Queue"]) error.message += "; nothing was queued";
-    error.stack &&= error.stack.replace(before, () => error.message); // Logs show the stack, which has a copy.
+    if (error.mayExist) extend(error, `the run ${error.runId ? error.runId + " " : ""}may exist`);
+    else if (mayPass && request.headers?.["X-Tandem-Queue"]) extend(error, "nothing was queued");
     throw error;
   }
 }

@@ -1,7 +1,7 @@
 // Requests that own their work: calls, streams and programs.
 
 import { maxSilence } from "./connection.js";
-import { BadRequest, errorOf, NotFound, Unavailable } from "./errors.js";
+import { BadRequest, ConnectionLost, errorOf, extend, NotFound, Unavailable } from "./errors.js";
 import type { Frame } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job, type JobSpec, type Output } from "./job.js";
@@ -92,14 +92,22 @@ export interface CancelAnswer {
 /** Sends a cancel, and resolves when the work has ended. A gateway may answer before that, and is then asked again. */
 export async function sendCancel(
   gateway: Gateway,
-  request: Pick<Request, "path" | "signal">,
+  request: Pick<Request, "path" | "signal" | "patience">,
   { reason, kill, tree, chain }: CancelOptions,
 ): Promise<CancelAnswer> {
   // The gateway refuses a longer reason.
   const query = { reason: reason?.slice(0, 1024), kill: kill || undefined, tree: tree || undefined, chain: chain || undefined };
-  const headers = gateway.traceHeaders();
-  const ask = (): Promise<CancelAnswer> => gateway.json({ ...request, method: "DELETE", query, headers, silence: Infinity });
-  const first = await ask();
+  // With that header, the gateway answers if its store or the machine of a run is silent.
+  const headers = { ...gateway.traceHeaders(), "X-Tandem-Max-Silence": duration(request.patience, "queueTimeout") };
+  let mayHaveArrived = false;
+  const note = (error: unknown): boolean => (mayHaveArrived ||= error instanceof ConnectionLost);
+  const ask = (): Promise<CancelAnswer> => gateway.json({ ...request, method: "DELETE", query, headers, silence: Infinity }, note);
+  const first = await ask().catch((error: unknown) => {
+    if (error instanceof Unavailable || (error instanceof ConnectionLost && !error.hint)) {
+      extend(error, mayHaveArrived ? "the cancel may have arrived, and then goes on" : "the cancel is not stored");
+    }
+    throw error;
+  });
   try {
     for (let answer = first; answer.ending; ) answer = await ask();
   } catch (error) {

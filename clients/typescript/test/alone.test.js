@@ -399,3 +399,45 @@ describe("map", () => {
     assert.deepEqual(await all(results), ["zero"]);
   });
 });
+
+describe("queueTimeout", () => {
+  const silent = Array(50).fill(() => {});
+  const requests = {
+    getRun: (client) => client.getRun("x"),
+    runs: (client) => client.runs(),
+    attach: (client) => client.attach("x", { follow: false }),
+    retry: (client) => client.retry("x"),
+    getBatch: (client) => client.getBatch("x"),
+    pauseBatch: (client) => client.pauseBatch("x"),
+    retryBatch: (client) => client.retryBatch("x"),
+    schedules: (client) => client.schedules(),
+    cancel: (client) => client.cancel("x"),
+  };
+  for (const [name, ask] of Object.entries(requests)) {
+    test(`ends ${name} at a frozen gateway`, async (t) => {
+      const pass = stopClock(t);
+      const { client, requests } = await serving(t, silent, { queueTimeout: 2000 });
+      const failure = ask(client).catch((error) => error);
+      while (requests.length === 0) await pass(0);
+      for (let i = 0; i < 9; i++) await pass(250);
+      assert.match((await failure).name, /Timeout|ConnectionLost/);
+      if (name === "cancel") assert.match((await failure).message, /the cancel may have arrived/);
+    });
+  }
+
+  test("lets a cancel wait while the gateway lives", async (t) => {
+    const pass = stopClock(t);
+    let end;
+    const ok = (response) => response.writeHead(200, { "Content-Type": "application/json" }).end("{}");
+    const { client, requests } = await serving(t, [(response) => (end = () => ok(response)), ...Array(50).fill(ok)], { queueTimeout: 2000 });
+    const canceled = client.cancel("x");
+    while (!end) await pass(0);
+    for (let i = 0; i < 10; i++) {
+      await pass(500);
+      await new Promise((resolve) => setTimeout(resolve, 200)); // A probe needs real time.
+    }
+    end();
+    await canceled;
+    assert.equal(requests[0].headers["x-tandem-max-silence"], "2000ms");
+  });
+});

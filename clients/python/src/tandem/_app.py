@@ -61,7 +61,7 @@ class App(_AppState):
     With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
     The import must then leave no thread, process, connection or open GPU; start those in setup.
     deploy_wait, requeue_on_drain and prefetch are the defaults of these options for all functions of the app.
-    queue_timeout limits each call of queue or schedule, whatever holds it up. Give it a few seconds in a web app.
+    queue_timeout limits queue, schedule, status, retry and a cancel's silence. Give it a few seconds in a web app.
     It does not apply in workers, so that a job outlasts the restart of a server.
     Further arguments are settings of the pool, like start_timeout="5m".
     The default of queue is 1024.

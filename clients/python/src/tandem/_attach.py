@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 from . import _errors, _scope, _wire
+from ._cancel import cancel
 from ._data import parse_run
-from ._errors import Error, OutputLost
+from ._errors import Error, NotFound, OutputLost
 from ._files import Source
 from ._gateway import Gateway, Retry
 from ._job import AsyncJob
@@ -49,13 +51,26 @@ class Attachment(RunReader):
     _max_silence = SILENCE
 
     def __init__(
-        self, gateway: Gateway, id: str, after: int, tail: int | None, follow: bool, attempt: int | None
+        self,
+        gateway: Gateway,
+        id: str,
+        after: int,
+        tail: int | None,
+        follow: bool,
+        attempt: int | None,
+        patience: float,
     ) -> None:
+        self._impatient = gateway.impatient(patience)
+        gateway = gateway if follow else self._impatient
         super().__init__(gateway, id)
         self.id, self.seq, self._tail, self._follow = id, after, tail, follow
         self._attempt = attempt
         self._retry = OutageRetry(gateway) if follow else Retry(gateway)
         self._is_connected = False
+
+    async def _cancel_by_id(self, id: str, reason: str, kill: bool) -> None:
+        with contextlib.suppress(NotFound):
+            await cancel(self._impatient, self._parent, self._kind, id, reason, kill)
 
     def _request(self) -> Request:
         tail, follow = None if self.seq else self._tail, None if self._follow else "false"

@@ -52,6 +52,9 @@ class Caller:
         self.client = self._loop.client if self._loop else app._connection.blocking()
         if options.on_behalf_of is not None:
             self.client = self.client.with_options(on_behalf_of=options.on_behalf_of)
+        if app._queue_timeout < self.client._queue_timeout and not Connection.is_worker:
+            self.client = copy.copy(self.client)
+            self.client._queue_timeout = app._queue_timeout
         self._is_nested = app._is_served and current_job() is not None
         if recorder := _offline.recorder():
             recorder._functions[endpoint.target] = endpoint
@@ -106,8 +109,7 @@ class Caller:
         """Queues a run within queue_timeout. Jobs and batches always wait for room: they may have too many runs."""
         client, began = self.client, time.monotonic()
         waits = waits or Connection.is_worker or self.options.batch is not None
-        of_app = math.inf if Connection.is_worker else self.endpoint.app._queue_timeout
-        if (deadline := began + min(of_app, client._queue_timeout)) < math.inf:
+        if (deadline := began + client._queue_timeout) < math.inf:
             client = copy.copy(client)
 
         async def queue() -> str:

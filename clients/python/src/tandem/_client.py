@@ -56,7 +56,8 @@ class AsyncClient(_Schedules):
     retry is for how many seconds a request is tried again while its work has certainly not begun; by default 30.
     If it is given, it also limits how long wait and attach bear an outage.
     queue_timeout limits the whole start of a queued run, whatever holds it up. Give it a few seconds in a web app.
-    It also limits each change of a schedule.
+    It also limits each request about runs, batches and schedules. For cancel, retry_batch and attach without follow,
+    it limits only silence, so a cancel still waits for a job that cleans up.
     With parent=False, work that a job starts does not inherit that job's cancel, deadline and trace.
     headers are added to each request.
     max_submitted is how many calls that a thread has submitted may be unfinished. Each needs a connection.
@@ -458,7 +459,7 @@ class AsyncClient(_Schedules):
         after = None
         while (wanted := PAGE if limit is None else min(PAGE, limit - len(found))) > 0:
             path = _wire.path("runs", **query, limit=wanted, after=after)
-            page = await self._gateway.for_caller().ask(Request("GET", path))
+            page = await self._impatient().ask_briefly(Request("GET", path))
             found += map(parse_run, page.get("runs") or ())
             if not (after := page.get("next")):
                 break
@@ -466,7 +467,7 @@ class AsyncClient(_Schedules):
 
     async def get_run(self, run: HasId | str) -> Run:
         """Returns what is known about a run now, with its result."""
-        return parse_run(await self._gateway.for_caller().ask(Request("GET", _wire.path("runs", id_of(run)))))
+        return parse_run(await self._impatient().ask_briefly(Request("GET", _wire.path("runs", id_of(run)))))
 
     async def _find_run(self, id: str) -> Run:
         """Is like get_run, but outlasts an outage."""
@@ -481,13 +482,14 @@ class AsyncClient(_Schedules):
         """
         gateway, deadline = self._gateway.for_caller(), time.monotonic() + _wire.seconds(timeout)
         retry, scope = _outage.OutageRetry(gateway, deadline), _scope.current_visit()
+        last_answer = deadline + min(_job.LATE, self._patience())
         while True:
             if scope and scope.is_closed:
                 raise scope.canceled(begun=True)
             wait = min(WEB_POLL if scope else POLL, deadline - time.monotonic())
             path = _wire.path("runs", id_of(run), wait=_wire.duration(wait), tree=tree)
             try:
-                answer = await _outage.ask_once(gateway, path, deadline + _job.LATE, retry)
+                answer = await _outage.ask_once(gateway, path, last_answer, retry)
             except Timeout as error:
                 if time.monotonic() < deadline:
                     raise
@@ -522,7 +524,8 @@ class AsyncClient(_Schedules):
         If a part of the output is no longer kept, the job yields the rest and then raises OutputLost.
         logs is as for call. It changes the numbers of a function's values, so keep it when you pass after.
         """
-        return Attachment(self._gateway.for_caller(), id_of(run), after, tail, follow, attempt)._showing(logs)
+        gateway = self._gateway.for_caller()
+        return Attachment(gateway, id_of(run), after, tail, follow, attempt, self._patience())._showing(logs)
 
     async def cancel(
         self,
@@ -539,7 +542,7 @@ class AsyncClient(_Schedules):
         With chain, it does so for each step of the run's chain: the runs that wait for it by after, and all that these
         still wait for. That includes the steps with after_any.
         """
-        gateway, parent = self._gateway.for_caller(), _parent.find_parent(self._program_job)
+        gateway, parent = self._impatient(), _parent.find_parent(self._program_job)
         try:
             return Stopped(*await cancel(gateway, parent, "runs", id_of(work), reason, kill, tree, chain))
         except NotFound:
@@ -552,7 +555,7 @@ class AsyncClient(_Schedules):
         """
         data = _wire.to_json({"no_input": no_input} | _wire.env_members(env))
         request = Request("POST", _wire.path("runs", id_of(run), "retry"), {"Content-Type": _wire.JSON}, data)
-        return parse_run(await self._gateway.for_caller().ask(request, probes=True))
+        return parse_run(await self._impatient().ask_briefly(request, probes=True))
 
     # Batches. Each method takes the id of a batch, or a label. by selects the runs of one owner.
 
@@ -578,10 +581,10 @@ class AsyncClient(_Schedules):
         The batch is not ok until it has that many, so nobody takes a part for the whole if your program dies.
         It waits for missing runs until 15 seconds after the last start, or after the last call of this method.
         """
-        await self._gateway.for_caller().ask(Request("POST", _wire.path("batches", str(batch), "size", size=size)))
+        await self._impatient().ask_briefly(Request("POST", _wire.path("batches", str(batch), "size", size=size)))
 
     async def _ask_batch(self, method: str, path: str) -> Batch:
-        return parse_batch(await self._gateway.for_caller().ask(Request(method, path)))
+        return parse_batch(await self._impatient().ask_briefly(Request(method, path)))
 
     async def retry_batch(
         self,
@@ -602,4 +605,4 @@ class AsyncClient(_Schedules):
         body = {"also": [also] if isinstance(also, str) else list(also), "no_input": no_input, "dry_run": dry_run}
         path, data = _wire.path("batches", str(batch), "retry", by=by), _wire.to_json(body | _wire.env_members(env))
         request = Request("POST", path, {"Content-Type": _wire.JSON}, data)
-        return parse_retried(await self._gateway.for_caller().ask(request, probes=True))
+        return parse_retried(await self._impatient().ask(request, probes=True))

@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 import base64
-import copy
 import dataclasses
 import inspect
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any
 
-from ._connection import Connection
 from ._errors import NotFound
 from ._wire import Seconds
 
 if TYPE_CHECKING:
     from ._calls import Caller
-    from ._client import AsyncClient
     from ._data import Schedule
 
 
@@ -44,15 +41,7 @@ async def add_schedule(caller: Caller, name: str, cron: str | Cron, /, *args: An
         message = base64.b64encode(message).decode()
     options = {"unique": when.unique, "expires": when.expires, **_options_of(caller)}
     options.update(cron=when.expression, timezone=when.timezone and str(when.timezone), overlap=when.overlap)
-    return await _client_of(caller).add_schedule(name, caller.endpoint.target, message, **options)
-
-
-def _client_of(caller: Caller) -> AsyncClient:
-    """Returns the client with the app's queue_timeout, which does not apply in workers."""
-    client = copy.copy(caller.client)
-    if not Connection.is_worker:
-        client._queue_timeout = min(client._queue_timeout, caller.endpoint.app._queue_timeout)
-    return client
+    return await caller.client.add_schedule(name, caller.endpoint.target, message, **options)
 
 
 def _options_of(caller: Caller) -> dict[str, Any]:
@@ -67,7 +56,7 @@ def _options_of(caller: Caller) -> dict[str, Any]:
 
 async def remove_schedule(caller: Caller, name: str) -> bool:
     try:
-        await _client_of(caller).remove_schedule(name)
+        await caller.client.remove_schedule(name)
     except NotFound as error:
         if error.code != "schedule-not-found":
             raise

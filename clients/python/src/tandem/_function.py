@@ -254,10 +254,16 @@ class FunctionRun(Generic[R]):
         if awaited := _awaited_without_calls(self.id):
             return awaited[0]
         caller = self._caller(is_blocking)
-        run = await caller.client.wait(self.id, timeout=timeout)
+        return await self._read(caller, await caller.client.wait(self.id, timeout=timeout), timeout is None)
+
+    def _result_of(self, run: Run) -> Any:
+        """Returns the result of a run that is known to be over, without a wait that would outlast an outage."""
+        return Method(lambda is_blocking: self._read(self._caller(is_blocking), run, False))()
+
+    async def _read(self, caller: Caller, run: Run, is_patient: bool) -> Any:
         is_exact, message = self._is_exact(run), run.result
         if run.state != "ok" or run.result_gone:  # Only the end of its output has the whole error.
-            message = await caller.restoring(_end_of(caller.client.attach(self.id, tail=0, follow=timeout is None)))
+            message = await caller.restoring(_end_of(caller.client.attach(self.id, tail=0, follow=is_patient)))
             if run.state != "ok":
                 raise OutputLost(f"run {run.id} has ended as {run.state}: {run.reason}", code="result-gone", id=run.id)
         signature = self._endpoint.signature

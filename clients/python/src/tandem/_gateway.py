@@ -110,6 +110,7 @@ class Gateway:
     """A view from with_headers is a shallow copy, so all that changes must be in objects that the copies share."""
 
     _held: Route | None = None  # In a view from `at`, the only route.
+    patience = math.inf  # In a view from `impatient`, for how many seconds a request bears silence.
     is_offline = False  # Whether its client was made in a block of tandem.testing.
 
     def __init__(
@@ -155,6 +156,14 @@ class Gateway:
             return self
         view = copy.copy(self)
         view._held = route
+        return view
+
+    def impatient(self, seconds: float) -> Gateway:
+        """Returns a view whose requests fail after so many seconds without a sign of life, or of failed tries."""
+        if seconds == math.inf:
+            return self
+        view = copy.copy(self)
+        view.patience, view.retry = seconds, min(float(self.retry), seconds)
         return view
 
     @property
@@ -266,10 +275,24 @@ class Gateway:
                 exchange.close()
             await self.io.sleep(delay)
 
+    async def ask_briefly(self, request: _wire.Request, *, probes: bool = False) -> dict[str, Any]:
+        """Is like ask, for a request that takes no time if all is well. The patience limits all of it."""
+        if self.patience == math.inf:
+            return await self.ask(request, probes=probes)
+        deadline = time.monotonic() + self.patience
+        try:
+            return await self.ask(request, deadline=deadline)
+        except Timeout as error:
+            if error.http_status or not error.begun:
+                raise
+            message = f"{self.name} has got the request, but has not answered within the queue_timeout"
+            hint = "that server, its store or the machine of the run is silent; tandem check says which"
+            raise Timeout(message, code="deadline", id=error.id, hint=hint) from None
+
     async def is_alive(self, peer: str, deadline: float) -> bool:
         """Reports whether the gateway behind that IP address answers another request."""
         last_peer, answered_at = self.shared.last_probe
-        if peer == last_peer and time.monotonic() < answered_at + PROBE_INTERVAL:
+        if peer == last_peer and time.monotonic() < answered_at + min(PROBE_INTERVAL, self.patience / 8):
             return True
         for path in "/livez", "/v1/":  # A proxy may pass on only the API, where a gateway answers with a problem.
             due = min(deadline, time.monotonic() + PROBE_TIMEOUT)
@@ -354,7 +377,8 @@ class Exchange:
         probes: bool = False,
     ) -> None:
         self._gateway, self.response = gateway, Response()
-        self._silence, self._deadline, self._late, self._probes = silence, deadline, late, probes
+        self._silence, self._deadline, self._late, self._probes = min(silence, gateway.patience), deadline, late, probes
+        self._connect_by = min(deadline, time.monotonic() + gateway.patience)
 
     @property
     def gateway(self) -> Gateway:
@@ -378,7 +402,7 @@ class Exchange:
                 refuser = self._gateway.route
                 self._reset()
                 search = search or _Search(gateway, refuser, self._may_leave)
-                if not (connection := await search.after(refuser, self._deadline)):
+                if not (connection := await search.after(refuser, self._connect_by)):
                     raise
                 self._may_leave = search.may_leave
 
@@ -397,7 +421,7 @@ class Exchange:
             head = self._head(request, token, route)
             self._connection = connection = connection or gateway.take_idle()
             if not connection or connection.route is not route:
-                self._connection = connection = connection or await gateway.connect(self._deadline)
+                self._connection = connection = connection or await gateway.connect(self._connect_by)
                 token = gateway.token.header()  # It may be another cluster now.
                 head = self._head(request, token, connection.route)  # Connecting has taken a part of the time.
             if connection.pin and connection.pin != pin_of_header(token):  # Its file has that of another cluster now.
@@ -467,16 +491,17 @@ class Exchange:
         end = max(self._deadline, now) + self._late
         if not self._probes:
             return min(self._silence, end - now), None
-        heard_at = now
+        heard_at, patience = now, self._gateway.patience
+        interval, silence = min(PROBE_INTERVAL, patience / 4), min(PROBED_SILENCE, patience)
 
         async def extend() -> float:
             nonlocal heard_at
-            is_alive = await self._gateway.is_alive(connection.peer, end)
+            is_alive = await self._gateway.is_alive(connection.peer, min(end, heard_at + patience))
             now = time.monotonic()
             heard_at = now if is_alive else heard_at
-            return max(0, min(PROBE_INTERVAL, min(end, heard_at + PROBED_SILENCE) - now))
+            return max(0, min(interval, min(end, heard_at + silence) - now))
 
-        return min(PROBE_INTERVAL, end - now), extend
+        return min(interval, end - now), extend
 
     def _failure(self, error: OSError, request: _wire.Request) -> Error:
         if not self._may_have_arrived and time.monotonic() >= self._deadline:
@@ -580,7 +605,7 @@ class Retry:
     def reset(self) -> None:
         """Notes that the request has made progress."""
         self._first_failure: float | None = None
-        self._backoff = 0.05
+        self._backoff, self._progress_at = 0.05, time.monotonic()
 
     def accepted(self) -> None:
         """Is called when the gateway has accepted the request."""
@@ -593,6 +618,9 @@ class Retry:
         if not (is_passing or (is_repeatable and isinstance(error, ConnectionLost))):
             raise error
         now, gateway = time.monotonic(), self._gateway
+        # Only a connection that is refused or breaks has not used up a part of the patience.
+        if error.code not in ("connect", "disconnected") and now >= self._progress_at + gateway.patience / 2:
+            raise error
         self._first_failure = self._first_failure or now
         limit = gateway.retry if gateway.shared.is_known else min(gateway.retry, FIRST_CONTACT)
         delay = max(self._backoff, error.retry_after) * random.uniform(1, 1.5)

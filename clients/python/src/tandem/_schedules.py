@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
+import os
 import time
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, cast
 
-from . import _offline, _wire
+from . import _offline, _parent, _wire
 from ._background import list_text, time_text
 from ._data import Schedule, parse_schedule
 from ._errors import BadRequest
@@ -19,6 +21,14 @@ _PAGE = 1024  # How many schedules one request asks for, so that no proxy times 
 class _Schedules:
     _gateway: Gateway
     _queue_timeout: float
+
+    def _patience(self) -> float:
+        """Returns the limit of short requests. In a job, they outlast the restart of a server."""
+        is_limited = self._queue_timeout < math.inf and not _parent._handler_job()
+        return self._queue_timeout if is_limited and "TANDEM_JOB_ID" not in os.environ else math.inf
+
+    def _impatient(self) -> Gateway:
+        return self._gateway.for_caller().impatient(self._patience())
 
     async def add_schedule(
         self,
@@ -68,7 +78,7 @@ class _Schedules:
         """
 
         async def get(**query: object) -> Any:
-            return await self._gateway.for_caller().ask(Request("GET", _wire.path("schedules", by=by, **query)))
+            return await self._impatient().ask_briefly(Request("GET", _wire.path("schedules", by=by, **query)))
 
         try:
             pages = [await get(name=name, limit=_PAGE)]

@@ -177,7 +177,7 @@ class Backend(BaseTaskBackend):
             errors=_errors_of(run),
         )
         if run.state == "ok":
-            object.__setattr__(result, "_return_value", function.attach(run.id).result())
+            object.__setattr__(result, "_return_value", function.attach(run.id)._result_of(run))
         return result
 
     def _find_run(self, id: str) -> tuple[Run, Any]:
