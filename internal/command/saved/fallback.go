@@ -3,6 +3,7 @@ package saved
 import (
 	"cmp"
 	"errors"
+	"net"
 	"os"
 	"slices"
 	"time"
@@ -11,9 +12,14 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/logins"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 const (
@@ -260,18 +266,39 @@ func (c *choice) mention(cmd *cobra.Command, err error) error {
 		return cli.WithHint(err, "this was the local cluster")
 	case cli.CodeOf(err) == cli.Permission && !errors.As(err, new(*keys.Error)): // No login mends a file of the user.
 		return cli.Errorf(cli.Permission, "this was the saved cluster "+c.name+"; give it another token with: tandem login", "%w", err)
-	case cli.CodeOf(err) == cli.Unreachable && c.AnyName: // It is a cluster of servers.
+	case cli.CodeOf(err) == cli.Unreachable && c.AnyName && hasFoundNoServer(err): // With AnyName, it is a cluster of servers.
 		return cli.WithHint(err, "this was the saved cluster "+c.name+"; see all with: tandem clusters; if its servers have moved: tandem login SERVER; "+
 			"if all are lost, on a new one: tandem restore FILE --state-dir DIR")
-	case cli.CodeOf(err) == cli.Unreachable:
+	case cli.CodeOf(err) == cli.Unreachable && !hasAnswer(err):
 		return cli.WithHint(err, "this was the saved cluster "+c.name+"; see all with: tandem clusters")
 	}
 	return cli.WithHint(err, "this was the saved cluster "+c.name)
 }
 
+// hasFoundNoServer reports whether err says that nothing has answered at the addresses of the cluster. A server with
+// another certificate, a proxy, or a connection that breaks later does not count.
+func hasFoundNoServer(err error) bool {
+	if !errors.As(err, new(net.Error)) || usererr.AboutKeys(err) != nil {
+		return false
+	}
+	if lost, ok := errors.AsType[*client.ConnectionError](err); ok {
+		return !lost.MayHaveArrived
+	}
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial" && errors.As(err, new(*httpapi.UnreachableError))
+}
+
+// hasAnswer reports whether err is the answer of a gateway, or is about one node of a cluster that answers.
+func hasAnswer(err error) bool {
+	return errors.As(err, new(*web.Problem)) || errors.As(err, new(*runs.SilentError))
+}
+
 // hintAtMissingCluster adds to err how to get a cluster, if cmd has reached none and the user has named none.
 func hintAtMissingCluster(cmd *cobra.Command, err error) error {
 	if cli.CodeOf(err) != cli.Unreachable || cli.BearerOf(cmd) == nil || isNamed(cmd) {
+		return err
+	}
+	if hasAnswer(err) {
 		return err
 	}
 	if hasNoLogin() {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -12,6 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/user/logins"
 )
@@ -131,6 +136,29 @@ func TestCommands_keepTokensPrivate(t *testing.T) {
 		err := Save("c", logins.Cluster{})
 		if now, _ := os.ReadFile(path); err == nil || !bytes.Equal(now, damaged) || !strings.Contains(run(t, "ask"), path) {
 			t.Errorf("a file that cannot be read was replaced or ignored: %v", err)
+		}
+	}
+}
+
+func TestMention_advisesARestoreOnlyIfNoServerAnswers(t *testing.T) {
+	t.Parallel()
+	refused := &net.OpError{Op: "dial", Err: errors.New("refused")}
+	reset := &net.OpError{Op: "read", Err: errors.New("reset")}
+	c := choice{name: "a"}
+	c.AnyName = true
+	for cause, isAdvised := range map[error]bool{
+		&client.ConnectionError{Err: refused}:                     true,
+		&httpapi.UnreachableError{Err: refused}:                   true,
+		&client.ConnectionError{Err: reset, MayHaveArrived: true}: false,
+		&client.ConnectionError{Err: errors.New("no gateway")}:    false,
+		&httpapi.UnreachableError{Err: reset}:                     false,
+		web.Problemf(502, "unreachable", "a node is silent"):      false,
+		&runs.SilentError{}:                                       false,
+		errors.New("a machine has not confirmed it"):              false,
+	} {
+		got, _ := errors.AsType[*cli.Error](c.mention(&cobra.Command{}, cli.Errorf(cli.Unreachable, "", "%w", cause)))
+		if strings.Contains(got.Hint, "tandem restore") != isAdvised || !strings.Contains(got.Hint, "saved cluster a") {
+			t.Errorf("%v has the hint %q", cause, got.Hint)
 		}
 	}
 }
