@@ -48,6 +48,14 @@ type nodeDoor struct{ node *Node }
 // CancelTracer returns what makes the spans of the node's cancels.
 func (d nodeDoor) CancelTracer() *canceltrace.Tracer { return d.node.engine.Observer.Cancels }
 
+// Answers reports whether node answers a probe before ctx is done.
+func (d nodeDoor) Answers(ctx context.Context, node identity.NodeID) bool {
+	return d.node.engine.Registry.Internal(door.Key{}).Answers(ctx, node.UUID)
+}
+
+// Go runs f in a goroutine for which Close waits. Its ctx ends when the node closes.
+func (d nodeDoor) Go(f func(context.Context)) { d.node.engine.Go(f) }
+
 // BeginStop says that the node will be closed, so that Close also returns the failures of actors that end until then.
 func (d nodeDoor) BeginStop() {
 	d.node.engine.EndReport.BeginStop()

@@ -133,7 +133,8 @@ func (r *Run[Ret]) Tree(ctx context.Context) ([]RunInfo, error) {
 // run itself has ended, and the tree then takes no new run. The canceller is the owner; see [OnBehalfOf].
 //
 // Cancel returns nil when all that work has ended, and may be repeated. If a node that has some of it stays silent, the
-// error matches [ErrUnreachable], and the servers keep the cancel for that node.
+// error matches [ErrUnreachable], and the servers keep the cancel for that node. At the deadline of ctx, Cancel returns an
+// error, and a cancel that has reached a server goes on there.
 func (r *Run[Ret]) Cancel(ctx context.Context, cause error) error {
 	_, err := r.request(ctx, runapi.Cancel).withCause(cause).send(ctx)
 	return err

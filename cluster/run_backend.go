@@ -115,10 +115,10 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 	return a
 }
 
-// askAt sends r to the backend at p. A canceled call waits for its end, which a frozen node never confirms. Queue must
-// return at its deadline, so it leaves that wait to a goroutine of the node. ctx must end when the node closes.
+// askAt sends r to the backend at p. A canceled call waits for its end, which a frozen node never confirms. A request
+// about runs must return at its deadline, so a goroutine of the node does that wait. ctx must end when the node closes.
 func (n nodeBackend) askAt(ctx context.Context, p *Portal, r runapi.Request) (runapi.Answer, error) {
-	if _, hasDeadline := ctx.Deadline(); r.Op != runapi.Queue || !hasDeadline {
+	if _, hasDeadline := ctx.Deadline(); r.Op == runapi.Call || !hasDeadline {
 		return askBackend.Call(ctx, p, r)
 	}
 	var a runapi.Answer

@@ -45,3 +45,37 @@ func TestQueue_saysAtItsDeadlineWhetherTheRunMayExist(t *testing.T) {
 		}
 	})
 }
+
+// A silentMachine answers the first cancel with the name of a silent node, and holds later ones.
+type silentMachine struct{ hasAnswered bool }
+
+func (b *silentMachine) Try(ctx context.Context, r runapi.Request) runapi.Answer {
+	if r.Op != runapi.Cancel {
+		return runapi.Answer{Run: r.Run}
+	}
+	if !b.hasAnswered {
+		b.hasAnswered = true
+		return runapi.Outage(true, "node w does not answer")
+	}
+	<-ctx.Done()
+	return runapi.Outage(true, "no gateway answers")
+}
+
+func TestCancel_namesTheSilentPartyAtItsDeadline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := cluster.Internal(door.Key{}).Named(new(silentMachine), "mailer")
+		run, err := cluster.Func[int, int]("send").Queue(t.Context(), p, 1, cluster.RunOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []string{"node w does not answer", "the job still cleans up"} {
+			ctx, stop := context.WithTimeout(t.Context(), time.Second)
+			err := run.Cancel(ctx, nil)
+			stop()
+			if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		}
+	})
+}

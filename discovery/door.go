@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/protocol/directory"
 )
 
@@ -95,4 +96,18 @@ func (d registrarDoor) HasLeft(node identity.UUID) (hasLeft bool) {
 	r := d.registrar
 	r.onLoop(func() { hasLeft = r.core.nodeItem(identity.NodeID{UUID: node}).State == directory.Left })
 	return hasLeft
+}
+
+// Answers reports whether node answers a probe before ctx is done. Nobody is told of a failure.
+func (d clientDoor) Answers(ctx context.Context, node identity.UUID) bool {
+	c := d.client
+	for node != c.cfg.Node.UUID {
+		if _, err := c.requester.Probe(ctx, node, identity.UUID{}, probeTries); err == nil {
+			break
+		}
+		if sleep.For(ctx, propagationWait) != nil {
+			return false
+		}
+	}
+	return true
 }

@@ -111,5 +111,5 @@ func (b *body) readMessages(w http.ResponseWriter, r *http.Request) (mcpserver.B
 
 // stopRunForMCP implements [mcpserver.Config].StopRun.
 func (g *Gateway) stopRunForMCP(ctx context.Context, n *cluster.Node, id, reason string, kill, tree bool) (runs.Stopped, error) {
-	return g.stopRun(ctx, n, id, Why{Reason: reason, Kill: kill, Tree: tree})
+	return g.stopRun(ctx, n, id, Why{Reason: reason, Kill: kill, Tree: tree}, 0)
 }

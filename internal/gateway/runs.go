@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -184,6 +185,7 @@ type cancelRunInput struct {
 	RunID
 	Why
 	TreeParam
+	MaxSilence string `header:"X-Tandem-Max-Silence" doc:"Answer with a problem before the store or the node of a run has been silent for this time, like 3s. The cancel goes on. Work that cleans up is awaited all the same."`
 }
 
 // cancelRun cancels what has an id in the name of the client, and describes it as a run when its work has ended.
@@ -192,6 +194,12 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	if err != nil {
 		return nil, err
 	}
+	var maxSilence time.Duration
+	if in.MaxSilence != "" {
+		if maxSilence, err = web.ParseTimeout(in.MaxSilence); err != nil {
+			return nil, web.Problemf(http.StatusBadRequest, "timeout", "%s: %v", HeaderMaxSilence, err)
+		}
+	}
 	ctx = asClient(ctx, n)
 	if in.Job != "" { // If that job is canceled, its cancel comes first.
 		if run, err := findRun(ctx, n, in.ID, tokens.Cancel); err == nil {
@@ -199,7 +207,7 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 		}
 	}
 	in.Tree, in.Chain = in.WithTree, in.WithChain
-	stopped, err := g.stopRun(ctx, n, in.ID, in.Why)
+	stopped, err := g.stopRun(ctx, n, in.ID, in.Why, maxSilence)
 	if err != nil {
 		return nil, err
 	}
@@ -217,17 +225,57 @@ func IsEnding(err error) bool {
 }
 
 // stopRun cancels what has an id and waits for its end, for clients that expect a run. It goes on if the client
-// disconnects, because users press Stop and close the page. The error is a problem.
-func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why Why) (runs.Stopped, error) {
-	ctx, stop := contextForCancel(ctx, g.cfg.MaxWait)
-	defer stop()
+// disconnects, because users press Stop and close the page. maxSilence may be zero. The error is a problem.
+func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why Why, maxSilence time.Duration) (runs.Stopped, error) {
 	c, err := g.newCancel(ctx, id, why)
 	if err != nil {
 		return runs.Stopped{}, err
 	}
-	stopped, err := c.Stop(ctx, n)
-	by, _ := cluster.Self(ctx)
-	return stopped, problemOfStop(id, by, stopped, err)
+	ctx, end := contextForCancel(ctx, g.cfg.MaxWait)
+	stop := func() (runs.Stopped, error) {
+		defer end()
+		stopped, err := c.Stop(ctx, n)
+		by, _ := cluster.Self(ctx)
+		return stopped, problemOfStop(id, by, stopped, err)
+	}
+	if maxSilence == 0 {
+		return stop()
+	}
+	type result struct {
+		stopped runs.Stopped
+		err     error
+	}
+	results := make(chan result, 2) // One of the silence, and one of the cancel, which outlasts the request.
+	c.MaxSilence = max(maxSilence, leastSilence)
+	c.OnSilence = func(err error) { results <- result{err: problemOfSilence(err)} }
+	inner := n.Internal(door.Key{})
+	inner.Go(func(closing context.Context) {
+		defer context.AfterFunc(closing, end)()
+		stopped, err := stop()
+		results <- result{stopped, err}
+	})
+	select {
+	case first := <-results:
+		return first.stopped, first.err
+	case <-inner.Closed():
+		end()
+		return runs.Stopped{}, problemOfSilence(errors.New("the gateway stops, so the cancel may not be stored"))
+	}
+}
+
+// HeaderMaxSilence asks the route that cancels a run not to wait long for a silent party.
+const HeaderMaxSilence = "X-Tandem-Max-Silence"
+
+// leastSilence keeps a client from making the gateway probe nodes without a pause.
+const leastSilence = 400 * time.Millisecond
+
+// problemOfSilence returns the problem for a cancel that goes on, but waits for a silent party.
+func problemOfSilence(err error) error {
+	if errors.As(err, new(*runs.SilentError)) {
+		return api.Explain(err)
+	}
+	return web.Problemf(http.StatusServiceUnavailable, lookup.CodeInDoubt, "%v", err).
+		WithHint("cancel again to be sure, or ask an operator to run tandem check")
 }
 
 // problemOfStop returns the problem for the result of a cancel of id by by, or nil.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -32,6 +33,10 @@ type Cancel struct {
 	Reason string
 	Wave   identity.UUID // With ID: the id of the cancel. If zero, it gets a new one.
 	By     string        // The canceller's name, which the caller must put into the context.
+
+	// With ID: if MaxSilence is set, OnSilence learns of a party that holds up the cancel for nearly that long.
+	MaxSilence time.Duration
+	OnSilence  func(error)
 
 	// Rights apply to an ID. For the other targets, the caller must check them.
 	Rights Rights
@@ -76,6 +81,7 @@ func (c *Cancel) Stop(ctx context.Context, n *cluster.Node) (runs.Stopped, error
 	stopped, err := runs.Client{Node: n, Kill: c.Kill, Me: c.me, Wave: c.Wave}.Stop(ctx, runs.Order{
 		ID: c.ID, Reason: c.Reason, Tree: c.Tree, Chain: c.Chain, Local: c.Local,
 		May: c.check, Owner: c.Rights.Only, SeesAll: c.findsAll,
+		MaxSilence: c.MaxSilence, OnSilence: c.OnSilence,
 	})
 	if isNotOwn(err) && c.Rights.Sees != "" {
 		err = ErrNotRunning // A refusal would reveal that the work exists.

@@ -4,6 +4,7 @@ package backend
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -165,6 +166,10 @@ func (t *try) header(ctx context.Context) http.Header {
 	}
 	if baggage := telemetry.InjectBaggage(ctx); baggage != "" {
 		h.Set("Baggage", baggage)
+	}
+	// The gateway then names the silent party before the time is up.
+	if deadline, ok := ctx.Deadline(); ok && t.Op == runapi.Cancel {
+		h.Set(gateway.HeaderMaxSilence, fmt.Sprintf("%dms", max(1, time.Until(deadline).Milliseconds())))
 	}
 	if t.IsBytes {
 		h.Set("Content-Type", web.Bytes)

@@ -193,7 +193,9 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 	for _, node := range nodes {
 		wg.Go(func() {
 			manager := c.Node.Service(node, Service)
+			done := c.watch.awaitNode(node, "runs of batch "+journal.Short(request.Batch), request.forRegistrars())
 			answer, err := CancelBatch.Call(ctx, manager, request)
+			done()
 			// Pass on to the registrars the final records of runs that the node could not store, so that a crash of the
 			// node cannot undo the cancels.
 			c.Node.Journal().PassEnds(ctx, answer.Unstored...)

@@ -85,13 +85,18 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 // If the request may not have arrived, it is left with the registrars, which deliver it when the node is back. queueErr
 // is set if the caller failed to store the cancel in the queue, which may therefore still start or retry the run.
 func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cancellation, queueErr error) (journal.Run, error) {
+	what, done := "run "+journal.Short(run.ID), func() {}
+	if queueErr == nil { // Otherwise the node waits for the queue, too.
+		done = c.watch.awaitNode(run.Node, what, request.forRegistrars())
+	}
 	now, err := c.cancelAt(ctx, run, request)
+	done()
 	if err == nil {
 		// If the node could not store the end, pass it to the registrars.
 		return c.confirmEnd(ctx, now), nil
 	}
 	deliverLater := func() error {
-		return c.cancelLater(ctx, "run "+journal.Short(run.ID), request.forRegistrars(), run.Node)
+		return c.cancelLater(ctx, what, request.forRegistrars(), run.Node)
 	}
 	isLinkLost := errors.As(err, new(*cluster.LinkLost))
 	if isLinkLost && queueErr != nil {

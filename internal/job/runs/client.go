@@ -46,6 +46,8 @@ type Client struct {
 	// Its lists have only the runs of Actors, and only those of Endpoint unless that is empty.
 	Actors   actorname.Set
 	Endpoint string
+
+	watch *cancelWatch // Nil outside of Stop.
 }
 
 // Starter returns a [Starter] with the node and the owner of c.

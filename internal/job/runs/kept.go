@@ -52,7 +52,7 @@ func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
 func (c Client) cancelLater(ctx context.Context, what string, cancel queue.Cancel, nodes ...identity.NodeID) *SilentError {
 	// oldestFirst removes duplicates, so each node gets one copy.
 	var cancels []journal.KeptCancel
-	for _, node := range oldestFirst(slices.Clone(nodes)) {
+	for _, node := range slices.DeleteFunc(oldestFirst(slices.Clone(nodes)), c.watch.hasKept) {
 		stamped := c.stamp(ctx, cancel, telemetry.ScopeRun)
 		cancels = append(cancels, stamped.KeptFor(node))
 	}

@@ -25,6 +25,7 @@ func (c Client) queryFor(id string) journal.RunQuery {
 // locate asks the nodes for the running work whose id ends with id. If c has an Owner, a short or ambiguous id stands
 // only for that owner's work, so that the work of others neither hides it nor shows in an error.
 func (c Client) locate(ctx context.Context, id string) ([]journal.Target, error) {
+	defer c.watch.awaitOther()()
 	targets, err := c.Node.Locate(ctx, id)
 	_, isWhole := wholeID(id)
 	mayShowOthers := errors.As(err, new(*journal.AmbiguousError)) || err == nil && !isWhole

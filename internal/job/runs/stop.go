@@ -33,6 +33,12 @@ type Order struct {
 	SeesAll bool
 	// Local returns the job of this process that has the id, or nil. Its cancel needs no registrar. Local may be nil.
 	Local func(id identity.UUID) *LocalJob
+
+	// If MaxSilence is set, OnSilence is called once when the registrars or the node of a run hold up the cancel for
+	// nearly that long. Work that cleans up on a node that answers is no silence. The error names the party, and says
+	// whether the cancel is stored. The cancel goes on. OnSilence must not block.
+	MaxSilence time.Duration
+	OnSilence  func(error)
 }
 
 // A LocalJob is a job that this process has accepted.
@@ -69,6 +75,8 @@ func (c Client) Stop(ctx context.Context, o Order) (Stopped, error) {
 	}
 	ctx, end := c.BeginCancel(ctx, o.Reason, "")
 	defer end()
+	c, unwatch := c.watched(ctx, &o)
+	defer unwatch()
 	// Tree also cancels all descendants. Otherwise the result only counts those that go on.
 	if o.Tree || o.Chain {
 		return c.stopTree(ctx, &o)
@@ -133,7 +141,9 @@ func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, 
 	if err := o.mayAt(ctx, j.Opener.Name, j.For); err != nil {
 		return Stopped{}, err
 	}
+	done := c.watch.awaitOther()
 	hasEnded, err := j.Cancel(ctx)
+	done()
 	if err != nil {
 		return Stopped{}, err
 	}
@@ -160,7 +170,9 @@ func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Tar
 	if err := c.mayStop(ctx, o, targets); err != nil {
 		return Stopped{}, err
 	}
+	done := c.watch.awaitOther()
 	stopped, err := c.Node.StopID(ctx, w.ID.String(), c.cause(o.Reason))
+	done()
 	if w.Kind == KindRequest {
 		hasEnded := err == nil || errors.Is(err, cluster.ErrNotFound)
 		// The lookup fails if its answer stays uncertain in one of these ways. A silent node is never among them,
@@ -331,8 +343,11 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 	// newest run, so it needs its own permission check.
 	isAdding := len(m.targets) > 0 && c.mayStop(grant.Everywhere(ctx), o, m.targets) == nil
 	if isAdding {
-		if _, err := c.Node.StopID(ctx, id.String(), c.cause(o.Reason)); err != nil && !errors.Is(err, cluster.ErrNotFound) {
-			return failed, err
+		done := c.watch.awaitOther()
+		_, stopErr := c.Node.StopID(ctx, id.String(), c.cause(o.Reason))
+		done()
+		if stopErr != nil && !errors.Is(stopErr, cluster.ErrNotFound) {
+			return failed, stopErr
 		}
 		var more int
 		more, err = c.CancelBatch(ctx, id, o.Owner, o.Reason)

@@ -131,6 +131,7 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	if err != nil {
 		return failed, incompleteCancelError(root.ID, err)
 	}
+	c.watch.noteStored(&tree)
 	s, err := c.stopRoot(ctx, o, root)
 	if err != nil {
 		return failed, err
@@ -228,11 +229,27 @@ func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree) error {
 			return err
 		// Unknown counts the runs whose nodes do not answer.
 		case state.Unknown >= state.Descendants:
-			const text = "the nodes of %d of them do not answer; the cancel is kept, and takes effect when these nodes are back"
-			return &refusalError{fmt.Sprintf(text, state.Descendants), cluster.ErrUnreachable}
-		// Sleep before the next poll. That fails only if ctx is done.
-		case sleep.For(ctx, pause) != nil:
+			const text = "the nodes of %d of them do not answer%s; the cancel is kept, and takes effect when these nodes are back"
+			return &refusalError{fmt.Sprintf(text, state.Descendants, c.nameSilentNode(ctx, &tree)), cluster.ErrUnreachable}
+		}
+		done := c.watch.awaitOther()
+		err := sleep.For(ctx, pause)
+		done()
+		if err != nil {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// nameSilentNode returns words that name one silent node of tree, or "" if the registrars do not tell one quickly.
+func (c Client) nameSilentNode(ctx context.Context, tree *queue.Tree) string {
+	ctx, stop := context.WithTimeout(grant.Everywhere(ctx), countTimeout)
+	defer stop()
+	list, _ := c.List(ctx, openRunsOf(tree)) // The cancel is kept in any case.
+	for _, run := range list.Runs {
+		if run.IsSilent() {
+			return fmt.Sprintf(", such as %v", run.Node)
+		}
+	}
+	return ""
 }

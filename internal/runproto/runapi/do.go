@@ -35,6 +35,7 @@ func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 		return await(ctx, b, r)
 	}
 	begun, mayHaveActed := time.Now(), false
+	unanswered := &Failure{Text: "the job still cleans up, or the server does not answer"}
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		a := b.Try(ctx, r)
 		f := a.Failure
@@ -53,6 +54,12 @@ func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 		}
 		if pause == firstPause && (r.Op == Call || r.Op == Cancel) { // That try may have waited for the work, which is no outage.
 			begun = time.Now()
+		}
+		if r.Op == Cancel && f.MayHaveActed {
+			if ctx.Err() != nil { // A try that ctx has cut short cannot tell who is silent, but an earlier one may.
+				f = unanswered
+			}
+			unanswered = f
 		}
 		couldActTwice := mayHaveActed && (r.Op == Call || r.Op == RunSchedule)
 		if couldActTwice || time.Since(begun) >= MaxOutage || sleep.For(ctx, pause) != nil {
@@ -119,6 +126,8 @@ func outageError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool)
 		text += "; nothing was queued"
 	case r.Op == Cancel && mayHaveActed:
 		text += "; the cancel may have arrived, but the work is not known to have ended"
+	case r.Op == Cancel:
+		text += "; the cancel is not stored"
 	case r.Op == RunSchedule && mayHaveActed:
 		text += "; a run may have been queued, which Schedules then shows as LastRun"
 	}

@@ -27,6 +27,7 @@ type farm struct {
 	cluster  *network
 	limits   manager.Limits
 	managers []*machine
+	cleanUp  time.Duration // How long a long job takes to end after its cancel.
 
 	mu      sync.Mutex
 	begun   []int  // The arguments of the jobs, in the order of their starts.
@@ -119,7 +120,9 @@ func (f *farm) add(name string) *machine {
 		}
 		_ = c.Send(ctx, n)
 		if n == longJob {
-			return n, pause(ctx, time.Hour)
+			err := pause(ctx, time.Hour)
+			time.Sleep(f.cleanUp)
+			return n, err
 		}
 		return n, pause(ctx, time.Second)
 	})
