@@ -47,12 +47,13 @@ func serveHistory(h *history.History, r *discovery.Registrar, bus transport.Bus,
 		return err
 	}
 	list := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return h.Page(q), nil }
+	quick := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return h.QuickPage(q), nil }
 	locator := &journal.Locator{Bus: bus, Match: r.Match, Collector: collector}
 	err = errors.Join(
 		h.Serve(collector),
 		keep(locator.Serve()),
 		keep(batches.Serve(bus, identity.DefaultRealm, batches.Source{List: list, Store: h})),
-		keep(runs.ServeIDs(bus, identity.DefaultRealm, list, h.Batches, batches.IDs{History: h}.Owns)),
+		keep(runs.ServeIDs(bus, identity.DefaultRealm, quick, h.Batches, batches.IDs{History: h}.Owns)),
 	)
 	if err != nil {
 		return nil, errors.Join(err, stop())

@@ -123,6 +123,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	for round := 0; ; round++ {
 		before := tally.Count
 		for _, run := range list.Runs {
+			c.watch.noteRun(&run)
 			if !IsInQueue(&run) {
 				nodes = append(nodes, run.Node)
 			}

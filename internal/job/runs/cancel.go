@@ -86,6 +86,7 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 // is set if the caller failed to store the cancel in the queue, which may therefore still start or retry the run.
 func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cancellation, queueErr error) (journal.Run, error) {
 	what, done := "run "+journal.Short(run.ID), func() {}
+	c.watch.noteRun(&run)
 	if queueErr == nil { // Otherwise the node waits for the queue, too.
 		done = c.watch.awaitNode(run.Node, what, request.forRegistrars())
 	}

@@ -41,9 +41,13 @@ type nodeCancel struct {
 // A cancelWatch knows what one call of [Client.Stop] waits for. While it knows of nothing else, that is the registrars.
 // The methods with which the cancel informs it do nothing if it is nil.
 type cancelWatch struct {
+	begun time.Time
+	limit time.Duration // See [Order].MaxSilence.
+
 	mu      sync.Mutex
 	nodes   map[identity.NodeID]nodeCancel // Those whose answers are due.
 	kept    map[identity.NodeID]bool       // Those for which the watch has left the cancel with the registrars.
+	since   map[identity.NodeID]time.Time  // When those that have missed a question began to be silent.
 	others  int                            // How many waits with a limit of their own are open.
 	tree    journal.RunQuery               // Selects the open runs of the tree, once its cancel is stored.
 	changed time.Time
@@ -76,6 +80,49 @@ func (w *cancelWatch) noteStored(tree *queue.Tree) {
 	w.change(func() { w.tree = openRunsOf(tree) })
 }
 
+// noteRun notes whether the registrars have found the node of run silent.
+func (w *cancelWatch) noteRun(run *journal.Run) {
+	if w != nil && run.IsSilent() {
+		w.suspect(run.Node, w.begun)
+	}
+}
+
+// searchTime returns how long a search may take that only completes what is known already.
+func (w *cancelWatch) searchTime() time.Duration {
+	if w == nil || w.limit == 0 {
+		return briefSearch
+	}
+	return min(briefSearch, w.limit/4)
+}
+
+// suspect notes that node has missed a question that was asked at that time, and returns since when it is silent.
+func (w *cancelWatch) suspect(node identity.NodeID, asked time.Time) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.since[node] = cmp.Or(w.since[node], asked)
+	return w.since[node]
+}
+
+// suspectsOf returns those of nodes that have missed their last question.
+func (w *cancelWatch) suspectsOf(nodes map[identity.NodeID]nodeCancel) map[identity.NodeID]nodeCancel {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	suspects := maps.Clone(nodes)
+	maps.DeleteFunc(suspects, func(node identity.NodeID, _ nodeCancel) bool { return w.since[node].IsZero() })
+	return suspects
+}
+
+// clear ends the suspicion against the probed nodes that are not silent.
+func (w *cancelWatch) clear(probed, silent map[identity.NodeID]nodeCancel) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for node := range probed {
+		if _, isSilent := silent[node]; !isSilent {
+			delete(w.since, node)
+		}
+	}
+}
+
 // hasKept reports whether the watch has left the cancel for node with the registrars.
 func (w *cancelWatch) hasKept(node identity.NodeID) (isKept bool) {
 	if w == nil {
@@ -102,7 +149,10 @@ func openRunsOf(tree *queue.Tree) journal.RunQuery {
 
 // watched returns a client whose cancel is watched until stop is called.
 func (c Client) watched(ctx context.Context, o *Order) (_ Client, stop func()) {
-	c.watch = &cancelWatch{nodes: make(map[identity.NodeID]nodeCancel), kept: make(map[identity.NodeID]bool), changed: time.Now()}
+	c.watch = &cancelWatch{
+		begun: time.Now(), changed: time.Now(), limit: o.MaxSilence, nodes: make(map[identity.NodeID]nodeCancel),
+		kept: make(map[identity.NodeID]bool), since: make(map[identity.NodeID]time.Time),
+	}
 	ctx, end := context.WithCancel(context.WithoutCancel(ctx)) // A call of a frozen node outlasts ctx.
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -121,7 +171,6 @@ func (c Client) watched(ctx context.Context, o *Order) (_ Client, stop func()) {
 // for each node that misses a probe, because this process may end before the node counts as lost.
 func (c Client) awaitSilence(ctx context.Context, limit time.Duration) error {
 	step := min(watchStep, cmp.Or(limit/8, watchStep))
-	var suspects map[identity.NodeID]*SilentError
 	for sleep.For(ctx, step) == nil {
 		nodes, tree, atRegistrars := c.watch.state()
 		isStored := tree.Tree != identity.UUID{}
@@ -131,20 +180,19 @@ func (c Client) awaitSilence(ctx context.Context, limit time.Duration) error {
 			}
 			return errStoreSilent
 		}
-		if limit > 0 && isStored {
-			c.addNodesOf(ctx, tree, nodes, step)
+		if limit > 0 && isStored && len(nodes) == 0 {
+			c.addNodesOf(ctx, tree, nodes, max(4*step, limit/2))
 		}
-		timeout := 2 * step
-		if len(suspects) > 0 { // The second probe decides, so it gets the rest of the time.
-			timeout = max(timeout, limit*3/8)
-		}
-		silent := c.findSilent(ctx, nodes, timeout)
-		for node := range silent {
-			if limit > 0 && suspects[node] != nil {
-				return suspects[node]
+		// The registrars have waited for these nodes already, so their cancel is kept without a probe.
+		c.keepFor(ctx, c.watch.suspectsOf(nodes), 2*step)
+		begun := time.Now()
+		silent := c.findSilent(ctx, nodes, max(2*step, limit/4))
+		for node, failure := range c.keepFor(ctx, silent, 2*step) {
+			if since := c.watch.suspect(node, begun); limit > 0 && time.Since(since) >= limit*5/8 {
+				return failure
 			}
 		}
-		suspects = c.keepFor(ctx, silent, 2*step)
+		c.watch.clear(nodes, silent)
 	}
 	return nil
 }
@@ -155,6 +203,7 @@ func (c Client) addNodesOf(ctx context.Context, tree journal.RunQuery, nodes map
 	defer stop()
 	list, _ := c.List(ctx, tree) // The cancel itself waits for the registrars, so their silence shows there.
 	for _, run := range list.Runs {
+		c.watch.noteRun(&run)
 		if _, isKnown := nodes[run.Node]; !isKnown && !IsInQueue(&run) {
 			nodes[run.Node] = nodeCancel{what: "runs of tree " + journal.Short(tree.Tree)}
 		}

@@ -182,7 +182,7 @@ func (c Client) resolveRun(ctx context.Context, id string, run *journal.Run) (me
 
 // locateBriefly searches the nodes for running work with the id, without waiting long for silent nodes.
 func (c Client) locateBriefly(ctx context.Context, id string) ([]journal.Target, error) {
-	ctx, stop := context.WithTimeout(ctx, briefSearch)
+	ctx, stop := context.WithTimeout(ctx, c.watch.searchTime())
 	defer stop()
 	return c.locate(ctx, id)
 }

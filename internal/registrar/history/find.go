@@ -35,8 +35,23 @@ func (h *History) Page(q journal.RunQuery) journal.RunList {
 
 // searchRuns is the [runFinder] that also asks nodes.
 func searchRuns(h *History, q journal.RunQuery) (journal.RunList, queue.SortIDs) {
+	return h.newSearch(q, h.snapshotOf(everyNode)).run()
+}
+
+// QuickPage is like [History.Page], but waits for the node of a single run only as long as a list does. It is for
+// cancels, which turn to that node themselves, and must not be held up before they are stored.
+func (h *History) QuickPage(q journal.RunQuery) journal.RunList {
+	if q.ID == "" {
+		return h.Page(q)
+	}
 	s := h.newSearch(q, h.snapshotOf(everyNode))
-	if q.ID != "" {
+	s.isQuick = true
+	list, _ := s.run()
+	return list
+}
+
+func (s *search) run() (journal.RunList, queue.SortIDs) {
+	if s.q.ID != "" {
 		s.lookUp()
 	} else {
 		s.list()
@@ -51,6 +66,7 @@ type search struct {
 	nodeSnapshot nodeSnapshot
 	found
 	failure error // Of reading the store.
+	isQuick bool  // The node of a single run gets no more time than others.
 
 	mu sync.Mutex // Guards nodeAnswers and nodeSnapshot.nodes while several nodes are asked.
 	// nodeAnswers has what nodes have just said about runs. It has nil for a run that its node does not have.
@@ -191,7 +207,7 @@ func (s *search) refreshFromNodes() (isChanged bool) {
 		if !isWorthAsking || s.nodeAnswers[onNode(r)] != nil {
 			continue
 		}
-		if s.q.ID != "" && !n.isSilent {
+		if s.q.ID != "" && !n.isSilent && !s.isQuick {
 			wait = longWait
 		}
 		ids[r.Node] = append(ids[r.Node], r.ID)

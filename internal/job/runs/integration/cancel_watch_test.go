@@ -78,7 +78,7 @@ func TestStop_awaitsAJobThatCleansUp(t *testing.T) {
 	for _, isTree := range []bool{false, true} {
 		inFarm(t, manager.Limits{}, func(f *farm) {
 			f.add("a")
-			f.cleanUp = 2 * maxSilence
+			f.cleanUp = maxSilence * 5 / 4 // That is within its grace period.
 			run := f.submitLong()
 			begun := time.Now()
 			stopped, err := f.Stop(f.as("bob"), runs.Order{
@@ -102,7 +102,7 @@ func TestStop_outlastsAClientThatLeavesBeforeTheNodeIsLost(t *testing.T) {
 		ctx, leave := context.WithCancel(leaver.Node.As(f.Context(), "bob", identity.New()))
 		var stopping sync.WaitGroup
 		stopping.Go(func() { _, _ = leaver.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: "enough"}) })
-		time.Sleep(time.Second)
+		time.Sleep(1100 * time.Millisecond)
 		f.cluster.Isolate(leaver.Node)
 		leave()
 		stopping.Wait()

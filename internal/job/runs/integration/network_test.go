@@ -90,7 +90,8 @@ func (n *network) startHistory(files storage.Config) {
 	}
 	stopBatches, err := batches.Serve(bus, "", batches.Source{List: list, Store: doubtingStore{h, find}})
 	n.check(err)
-	n.stopIDs, err = runs.ServeIDs(bus, "", list, find, batches.IDs{History: h}.Owns)
+	quick := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return h.QuickPage(q), nil }
+	n.stopIDs, err = runs.ServeIDs(bus, "", quick, find, batches.IDs{History: h}.Owns)
 	n.check(err)
 	n.stopHistory = sync.OnceFunc(func() { n.stopIDs(); stopBatches(); stop(); c.Close(); _ = h.Close() })
 }
