@@ -13,6 +13,7 @@ The id of a TaskResult is that of its run, so `tandem.Client().cancel(result.id,
 
 from __future__ import annotations
 
+import copy
 import dataclasses
 import functools
 import inspect
@@ -159,7 +160,7 @@ class Backend(BaseTaskBackend):
         run, function = self._find_run(result_id)
         given: dict[str, Any] = {"task": run.label}
         if run.arguments is not None:
-            _, given, _ = function.options()._endpoint.signature.read_arguments(run.arguments)
+            _, given, _ = function.options()._endpoint.signature.read_arguments(copy.deepcopy(run.arguments))
         task = find_task(given["task"]).using(**given.get("using") or {"backend": self.alias})
         attempts: list[Attempt | Run] = [*run.attempts, run]
         begun = [attempt for attempt in attempts if attempt.begun]
