@@ -26,8 +26,8 @@ import (
 const watchStep = 250 * time.Millisecond
 
 var (
-	errStoreSilent = &refusalError{"the store or the queue of the servers does not answer, so the cancel may not be stored yet; " +
-		"the server goes on trying", cluster.ErrUnreachable}
+	errStoreSilent = &refusalError{"the store or the queue of the servers does not answer, or still searches a slow machine, " +
+		"so the cancel may not be stored yet; the server goes on trying", cluster.ErrUnreachable}
 	errStoreSilentLater = &refusalError{"the cancel is stored, but the store or the queue of the servers does not say whether " +
 		"the work has ended", cluster.ErrUnreachable}
 )

@@ -176,7 +176,11 @@ func (s *search) askAll(nodes []identity.NodeID) {
 // where nil means that the node lacks a requested run. Only a complete answer proves that.
 func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity.UUID, wait time.Duration) {
 	// The timeout wait is extended for a slow node, but never beyond maxWait.
-	ctx, stop := context.WithTimeout(s.lifetime, maxWait)
+	limit := maxWait
+	if s.isQuick && runs != nil { // The store has named these runs, so the answer can do without the node.
+		limit = nextBeat
+	}
+	ctx, stop := context.WithTimeout(s.lifetime, limit)
 	defer stop()
 	page, ok := s.ask(ctx, id, q, runs, wait)
 	s.mu.Lock()
