@@ -97,8 +97,8 @@ func TestStop_outlastsAClientThatLeavesBeforeTheNodeIsLost(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		run := f.submitLong()
-		f.cluster.Isolate(a.node)
 		leaver := runs.Client{Node: f.cluster.Node("leaver")}
+		f.cluster.Isolate(a.node)
 		ctx, leave := context.WithCancel(leaver.Node.As(f.Context(), "bob", identity.New()))
 		var stopping sync.WaitGroup
 		stopping.Go(func() { _, _ = leaver.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: "enough"}) })
