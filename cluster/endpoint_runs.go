@@ -44,6 +44,13 @@ func (e Endpoint) WithPrefetch(on bool) Endpoint {
 	})
 }
 
+// AtLeastOnce returns the same endpoint, whose runs are safe to repeat. They are retried after an error, after the stop
+// of their node, and about a minute after a crash, and they wait for a deploy. It is short for [Endpoint.WithDefaults] with
+// only [RunOptions.AtLeastOnce]. Other defaults override its values, in any order. Calls are never repeated.
+func (e Endpoint) AtLeastOnce() Endpoint {
+	return e.WithDefaults(RunOptions{AtLeastOnce: true})
+}
+
 // WithRetries returns the same endpoint, whose failed runs are repeated so many times. It is short for
 // [Endpoint.WithDefaults] with only Retries. Calls are never repeated.
 //
@@ -53,9 +60,9 @@ func (e Endpoint) WithRetries(retries int) Endpoint {
 	return e.WithDefaults(RunOptions{Retries: retries})
 }
 
-// WithDefaults returns the same endpoint with options for the runs that do not set them. o may have Retries, RetryOn,
-// DeployWait, RetryDelay, RequeueOnDrain, Timeout and LostAfter, and its zero fields keep earlier defaults. With another option or a bad value,
-// spawning the actor fails with [ErrMisuse].
+// WithDefaults returns the same endpoint with options for the runs that do not set them. o may have AtLeastOnce,
+// Retries, RetryOn, DeployWait, RetryDelay, RequeueOnDrain, Timeout and LostAfter, and its zero fields keep earlier
+// defaults. With another option or a bad value, spawning the actor fails with [ErrMisuse].
 //
 // Go cannot kill a goroutine. Attempts do not overlap as long as the handler returns within its CancelGrace after a
 // cancel, and its process is not frozen.
@@ -63,7 +70,10 @@ func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		plain, err := o.plain()
 		p.Defaults = plain.Over(&p.Defaults)
-		return cmp.Or(o.checkOnly("WithDefaults", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter"), err)
+		if o.AtLeastOnce {
+			p.Defaults.SetAtLeastOnce("")
+		}
+		return cmp.Or(o.checkOnly("WithDefaults", "AtLeastOnce", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter"), err)
 	})
 }
 
@@ -82,6 +92,9 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 			return fmt.Errorf("%w: it declares two schedules: add the second with Func.Schedule", ErrMisuse)
 		}
 		o, wrong := s.Options.plain()
+		if s.Options.AtLeastOnce {
+			o.SetAtLeastOnce("")
+		}
 		p.Schedule = &goworker.Schedule{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Unique: o.Unique, ExpiresIn: o.ExpiresIn}
 		o.Unique, o.ExpiresIn = "", 0
 		p.Schedule.Options = o

@@ -20,8 +20,7 @@ func ExampleFunc_Queue_reminder() {
 	defer node.Close()
 
 	run, err := Expire.Queue(ctx, node.Entity("cart", key), cluster.None{}, cluster.RunOptions{
-		Delay: 24 * time.Hour, Group: "cart/expire/" + key, Replace: true,
-		Retries: 5, RetryOn: "error,drained,lost", LostAfter: time.Minute,
+		Delay: 24 * time.Hour, Group: "cart/expire/" + key, Replace: true, AtLeastOnce: true,
 	})
 	if err != nil {
 		log.Print(err)

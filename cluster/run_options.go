@@ -15,6 +15,13 @@ import (
 // RunOptions say when and how a run works; see [Func.Queue]. A zero field means what the endpoint declares, or else the
 // cluster's default.
 type RunOptions struct {
+	// AtLeastOnce says that the job is safe to repeat. The run is then retried after an error, after the stop of its node,
+	// and about a minute after a crash, and it waits for a deploy. It stands for Retries 25, RetryOn "error,drained,lost",
+	// RequeueOnDrain, LostAfter 45 seconds and DeployWait one hour. Each of these fields overrides its value.
+	//
+	// The run has these values whatever its endpoint declares. [Endpoint.AtLeastOnce] sets it for all runs.
+	AtLeastOnce bool
+
 	// Retries is how many attempts may follow the first. If negative, none does, whatever the endpoint declares.
 	Retries int
 	// RetryOn lists the ends after which the run is tried again, out of "error,timeout,drained,lost".
@@ -79,9 +86,9 @@ type Schedule struct {
 	Timezone string
 	// Overlap is what a tick does while the last run has not ended: "skip", "wait" or "replace". If empty, it skips.
 	Overlap string
-	// Options may have Retries, RetryOn, RetryDelay, RequeueOnDrain, DeployWait, Timeout, LostAfter, Priority, Label,
-	// ExpiresIn and Unique. Others are [ErrMisuse]. With Unique, Overlap applies to any open run of the owner with that
-	// text, and cannot be "replace".
+	// Options may have AtLeastOnce, Retries, RetryOn, RetryDelay, RequeueOnDrain, DeployWait, Timeout, LostAfter, Priority,
+	// Label, ExpiresIn and Unique. Others are [ErrMisuse]. With Unique, Overlap applies to any open run of the owner with
+	// that text, and cannot be "replace".
 	Options RunOptions
 
 	_ [0]func()
@@ -89,7 +96,7 @@ type Schedule struct {
 
 // checkForSchedule returns an error if o sets a field that a schedule cannot have.
 func (o *RunOptions) checkForSchedule() error {
-	return o.checkOnly("a schedule", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout",
+	return o.checkOnly("a schedule", "AtLeastOnce", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout",
 		"LostAfter", "Priority", "Label", "ExpiresIn", "Unique")
 }
 
@@ -103,7 +110,7 @@ func (o *RunOptions) checkOnly(what string, fields ...string) error {
 	return nil
 }
 
-// plain returns o for a request or a declaration, and checks it.
+// plain returns o for a request or a declaration, and checks it. The caller applies AtLeastOnce.
 func (o *RunOptions) plain() (runopt.Plain, error) {
 	plain := runopt.Plain{
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,

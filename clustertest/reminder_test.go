@@ -118,6 +118,17 @@ func TestReminder_outlastsEveryHostWithAnyKey(t *testing.T) {
 	})
 }
 
+func TestReminder_atLeastOnceOutlastsACrash(t *testing.T) {
+	withCarts(t, func(s *cartShop) {
+		first := s.host("first")
+		run := s.remind("a", 20, cluster.RunOptions{AtLeastOnce: true})
+		time.Sleep(10 * time.Second)
+		s.Kill(first)
+		s.host("second")
+		s.succeeds(run, 2)
+	})
+}
+
 func TestReminder_isCanceledOrPostponed(t *testing.T) {
 	withCarts(t, func(s *cartShop) {
 		s.onStart = func(ctx context.Context) error { return sleep.For(ctx, 5*time.Second) }

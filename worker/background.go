@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,11 +9,17 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // Defaults are options of the queued runs of an endpoint. A run can override each. Empty
 // fields are not set, and texts are as for the flags with these names.
 type Defaults struct {
+	// AtLeastOnce says that the job is safe to repeat. It stands for 25 retries after an error, a drain or a loss, for
+	// RequeueOnDrain, for a DeployWait of an hour, and for a lease of 45 seconds. The other fields and
+	// [Endpoint.WithLostAfter] override these values. The node gets only the values.
+	AtLeastOnce bool `json:"-"`
+
 	Retries    int    `json:"retries,omitempty"`     // how often a failed run is repeated
 	RetryOn    string `json:"retry_on,omitempty"`    // like "error,timeout,drained,lost"
 	RetryDelay string `json:"retry_delay,omitempty"` // the first pause, like "5s"
@@ -29,6 +36,15 @@ type Defaults struct {
 // WithDefaults returns e with defaults for its runs. Under nodes of earlier releases,
 // [Serve] then fails.
 func (e Endpoint) WithDefaults(d Defaults) Endpoint {
+	if d.AtLeastOnce {
+		var preset runopt.Options
+		preset.SetAtLeastOnce("")
+		d.Retries = cmp.Or(d.Retries, *preset.Retries)
+		d.RetryOn = cmp.Or(d.RetryOn, preset.Text("retry-on"))
+		d.DeployWait = cmp.Or(d.DeployWait, preset.Text("deploy-wait"))
+		d.RequeueOnDrain = *preset.RequeueOnDrain
+		e.lostAfter = cmp.Or(e.lostAfter, preset.LostAfter)
+	}
 	e.defaults = d
 	return e
 }

@@ -17,12 +17,13 @@ import (
 
 // These are the names of the planFlags.
 var (
-	retryFlagNames = []string{"retries", "retry-on", "retry-delay", "requeue-on-drain", "deploy-wait"}
+	retryFlagNames = []string{"at-least-once", "retries", "retry-on", "retry-delay", "requeue-on-drain", "deploy-wait"}
 	laterFlags     = []string{"delay", "at", "expires", "after", "after-tree", "after-any"}
 	onceFlags      = []string{"unique", "unique-while", "id"}
 )
 
 const (
+	usagePreset  = "the job is safe to repeat: retry it after an error, a drain or a crash, and let it wait for a deploy; other flags override its values"
 	usageRequeue = "if the stop of its machine cancels a run, queue it again without using up a retry"
 	hintLocal    = "a local time works, too, like '2030-01-31 18:00'"
 )
@@ -59,6 +60,16 @@ func setOptions(cmd *cobra.Command, o *runopt.Options, names ...string) error {
 	return nil
 }
 
+// setPreset applies --at-least-once to the options of a run of actor. Those that are set stay.
+func setPreset(cmd *cobra.Command, o *runopt.Options, actor string) {
+	isOn, _ := cmd.Flags().GetBool("at-least-once") // The flag exists.
+	if isOn {
+		o.SetAtLeastOnce(actor)
+	} else if cmd.Flags().Changed("at-least-once") {
+		o.SetAtMostOnce()
+	}
+}
+
 // planFlags hold those flags of a queued run that are not parsed by their names.
 type planFlags struct {
 	after, afterTree []string
@@ -68,6 +79,7 @@ type planFlags struct {
 
 func (e *execution) addPlanFlags(cmd *cobra.Command) {
 	p, f := &e.plan, cmd.Flags()
+	f.Bool("at-least-once", false, usagePreset)
 	f.String("retries", "", "try a failed run again, up to `N` times (default: as its function says, or 0)")
 	f.String("retry-on", "", "retry after these `ENDS`: error, timeout, drained, lost (default: as its function says, or error,drained)")
 	f.String("retry-delay", "", "the `TIME` before the first retry; later pauses are longer (default: as its function says, or 1s)")
@@ -93,6 +105,7 @@ func (e *execution) parsePlan(cmd *cobra.Command) error {
 	if err := setOptions(cmd, plan, runopt.PlanNames...); err != nil {
 		return err
 	}
+	setPreset(cmd, plan, e.job.Actor) // A flag for the lease is read later, and replaces that of the preset.
 	if err := e.plan.parseAfter(cmd, plan); err != nil {
 		return err
 	}
@@ -104,6 +117,8 @@ func (e *execution) parsePlan(cmd *cobra.Command) error {
 		return cli.Errorf(cli.Usage, "give a text, like --unique doc-42", "--unique-while without --unique")
 	case given("each") && given("delay") && !e.job.Detach:
 		return cli.Errorf(cli.Usage, "add -d, or use --at", "without -d, --each queues its jobs one by one, so their delays would add up")
+	case e.stdin != "" && plan.Policy().RequeueOnDrain && given("at-least-once"):
+		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --at-least-once")
 	case e.stdin != "" && plan.Policy().RequeueOnDrain:
 		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --requeue-on-drain")
 	case e.stdin != "" && plan.Policy().Retries > 0:

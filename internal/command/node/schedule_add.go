@@ -38,7 +38,7 @@ The runs of a schedule never overlap. While the last one is open, a tick is skip
 --overlap wait, one run waits behind it; with --overlap replace, the new run cancels it.
 After an outage of the servers, one missed tick is made up.`,
 		Example: `  tandem schedule add nightly backup --cron '0 3 * * *' --timezone Europe/Berlin -- --all
-  tandem schedule add news feeds/poll --cron '@every 10m' --json '{"feed": 7}' --retries 2`,
+  tandem schedule add news feeds/poll --cron '@every 10m' --json '{"feed": 7}' --at-least-once`,
 		Args: s.parse,
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
@@ -49,6 +49,7 @@ After an outage of the servers, one missed tick is made up.`,
 	f.StringVar(&s.json, "json", "", "argument of the endpoint, as JSON (default: null)")
 	f.StringArrayVar(&s.env, "env", nil, "a variable for the program, as `NAME=VALUE`; may be repeated (default: none)")
 	f.StringVar(&s.Timeout, "timeout", "", "cancel each run after this `TIME` (default: as its function says, or 24h)")
+	f.Bool("at-least-once", false, usagePreset)
 	f.IntVar(&s.retries, "retries", 0, "repeat a failed run up to `N` times (default: as its function says, or 0)")
 	f.StringVar(&s.RetryOn, "retry-on", "", "the `REASONS` for a retry: error, timeout, drained, lost (default: error,drained)")
 	f.StringVar(&s.RetryDelay, "retry-delay", "", "the `TIME` before the first retry (default: 1s)")
@@ -103,6 +104,11 @@ func (s *scheduleFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	}
 	if err := s.Check(args[0]); err != nil {
 		return cli.Errorf(cli.Usage, "", "%w", err)
+	}
+	if cmd.Flags().Changed("at-least-once") {
+		o, _ := s.Parse() // Check has parsed them, too.
+		setPreset(cmd, &o, s.Actor)
+		s.ScheduleOptions = o.ForSchedule()
 	}
 	return nil
 }

@@ -56,6 +56,8 @@ func TestMain(m *testing.M) {
 		serveCatching()
 	case "background":
 		serveBackground()
+	case "preset":
+		servePreset()
 	case "http":
 		serveHTTP()
 	case "odd":

@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -175,6 +176,52 @@ func (s *fixture) checkSnooze(to *cluster.Portal) {
 	if got := s.pool.meter.tally.read(nil)[0]; got.Ended != 1 || got.Failed != 0 {
 		s.Errorf("a snooze counts as %+v", got)
 	}
+}
+
+// servePreset is a worker whose endpoint safe has the preset, and whose endpoint own overrides most of it.
+func servePreset() {
+	idle := func(context.Context, any) (any, error) { return nil, nil }
+	safe := worker.Func("safe", idle).WithDefaults(worker.Defaults{AtLeastOnce: true})
+	own := worker.Func("own", idle).WithLostAfter(time.Hour).WithDefaults(worker.Defaults{AtLeastOnce: true, Retries: 2, RetryOn: "lost", DeployWait: "5s"})
+	if err := worker.Serve(safe, own); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
+}
+
+const presetNodeJS = `
+const { serve, defaults, lostAfter } = require("./worker.cjs");
+serve({
+  safe: defaults({ atLeastOnce: true }, () => null),
+  own: defaults({ atLeastOnce: true, retries: 2, retryOn: ["lost"], deployWait: "5s" }, lostAfter("1h", () => null)),
+});
+`
+
+func TestRunPolicy_hasThePresetThatAWorkerDeclares(t *testing.T) {
+	t.Parallel()
+	check := func(t *testing.T, cfg Config) {
+		s := open(t, cfg)
+		for name, want := range map[string]runopt.Options{
+			"safe": {},
+			"own":  {Retries: new(2), RetryOn: runopt.OnLost, DeployWait: 5 * time.Second, LostAfter: time.Hour},
+		} {
+			want.SetAtLeastOnce("")
+			if got := s.pool.RunPolicy(name); got.Policy != want.Policy() || got.LostAfter != want.LostAfter {
+				t.Errorf("%s has %+v", name, got)
+			}
+		}
+	}
+	t.Run("go", func(t *testing.T) {
+		t.Parallel()
+		check(t, Config{Workers: 1}.as("preset"))
+	})
+	t.Run("nodejs", func(t *testing.T) {
+		t.Parallel()
+		cfg := nodeJS(t)
+		if err := os.WriteFile(filepath.Join(cfg.Dir, cfg.Command[len(cfg.Command)-1]), []byte(presetNodeJS), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		check(t, cfg)
+	})
 }
 
 func TestTracker_wantsNoRetryAfterACancelByID(t *testing.T) {
