@@ -45,7 +45,7 @@ const optionTime = "2100-01-02T03:04:05Z"
 
 var optionMoment = time.Date(2100, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// optionTable has two sets of rows, because some options exclude each other. One run gets all rows of a set.
+// optionTable has several sets of rows, because some options exclude each other. One run gets all rows of a set.
 var optionTable = [][]optionRow{{
 	{
 		fields: "Timeout", header: "X-Request-Timeout: 11m", flag: "--timeout=11m", python: "timeout=660", script: "timeout: 660e3", mcp: "timeout: 11m",
@@ -172,7 +172,40 @@ var optionTable = [][]optionRow{{
 		},
 		isIn: func(s *storedRun) bool { return s.After == s.of.awaited[0] && s.kept.AfterTree },
 	},
+}, {
+	{
+		flag: "--at-least-once", python: "at_least_once=True", script: "atLeastOnce: true",
+		inGo:     func(o *cluster.RunOptions, _ *optionCase) { o.AtLeastOnce = true },
+		schedule: "the five options", isRepeated: true, isIn: func(s *storedRun) bool { return s.hasPreset(runopt.Options{}) },
+	},
+}, {
+	// Single options override the preset, wherever they stand.
+	{
+		flag:   "--retries=0 --lost-after=never --at-least-once --retry-on=timeout --deploy-wait=0s",
+		python: "retries=0, lost_after='never', at_least_once=True, retry_on='timeout', deploy_wait=0",
+		script: "retries: 0, lostAfter: 'never', atLeastOnce: true, retryOn: ['timeout'], deployWait: 0",
+		inGo: func(o *cluster.RunOptions, _ *optionCase) {
+			*o = cluster.RunOptions{Retries: -1, LostAfter: -1, AtLeastOnce: true, RetryOn: "timeout", DeployWait: -1}
+		},
+		schedule: "the five options", isRepeated: true, isIn: func(s *storedRun) bool {
+			return s.hasPreset(runopt.Options{Retries: new(0), LostAfter: runopt.NeverLost, RetryOn: runopt.OnTimeout, DeployWait: -1})
+		},
+	},
+}, {
+	{
+		flag: "--at-least-once=false", python: "at_least_once=False", script: "atLeastOnce: false",
+		schedule: "the two options", isRepeated: true, isIn: func(s *storedRun) bool {
+			return reflect.DeepEqual(s.kept.Retries, new(0)) && reflect.DeepEqual(s.kept.RequeueOnDrain, new(false))
+		},
+	},
 }}
+
+// hasPreset reports whether s has the options given, and otherwise those of the preset.
+func (s *storedRun) hasPreset(given runopt.Options) bool {
+	given.SetAtLeastOnce("")
+	given.Timeout = s.kept.Timeout
+	return reflect.DeepEqual(s.kept, given)
+}
 
 func TestOptions_eachHasARow(t *testing.T) {
 	t.Parallel()
@@ -224,6 +257,9 @@ func TestOptions_reachTheStoreARetryAndAScheduleThroughEachEntrance(t *testing.T
 			for set, rows := range optionTable {
 				c := &optionCase{runCluster: &own, reader: n, name: fmt.Sprintf("case-%d-%d", i, set), at: time.Now().Add(48 * time.Hour).UTC().Truncate(time.Second)}
 				c.rows = slices.DeleteFunc(slices.Clone(rows), func(r optionRow) bool { return !e.has(r) })
+				if len(c.rows) == 0 {
+					continue
+				}
 				c.tryRun(e)
 				if e.schedule != nil {
 					c.trySchedule(e)
@@ -312,7 +348,7 @@ func optionEntrances(o *runCluster, n *cluster.Node) []optionEntrance {
 	all := func(optionRow) bool { return true }
 	return []optionEntrance{
 		{name: "MCP", has: func(r optionRow) bool { return r.mcp != "" }, queue: optionsByTool}, // optionTools expects it first.
-		{name: "HTTP", has: all, queue: optionsByHTTP, schedule: func(c *optionCase) {
+		{name: "HTTP", has: func(r optionRow) bool { return r.header != "" }, queue: optionsByHTTP, schedule: func(c *optionCase) {
 			members := strings.Join(c.spelled(func(r optionRow) string { return r.schedule }), ", ")
 			c.send("PUT", "/v1/schedules/"+c.name, fmt.Sprintf(`{"cron": %q, "actor": "failing", "arg": {}, %s}`, optionCron, members), new(any))
 		}},

@@ -6,6 +6,7 @@ import pytest
 from support import eventually, written
 
 import tandem
+import tandem.testing
 
 exceptions = pytest.importorskip("django.tasks.exceptions")
 
@@ -63,6 +64,15 @@ def test_the_back_end_has_a_default_for_drains(site, monkeypatch):
     for task, want in (site.echo, True), (tandem.django.options(site.echo, requeue_on_drain=False), False):
         function, _ = backend._prepare(task, (), {})
         assert function._options.background["requeue_on_drain"] is want
+
+
+def test_the_back_end_has_a_default_for_the_preset(site, monkeypatch):
+    monkeypatch.setitem(site.echo.get_backend().options, "at_least_once", True)
+    with tandem.testing.Recorder() as recorded:
+        for given in {}, {"retries": 2}, {"at_least_once": False}:
+            tandem.django.options(site.echo, **given).enqueue()
+    got = [(run.options["retries"], run.options["requeue_on_drain"]) for run in recorded.queued]
+    assert got == [(25, True), (2, True), (0, False)]
 
 
 def test_a_task_can_be_stopped_before_and_after_it_begins(site, tmp_path):

@@ -9,7 +9,7 @@ import {
   type Attempts, complete, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
   type SpawnOptions,
 } from "./programs.js";
-import { idOf, type QueueOptions, type RunID, withQueueOptions } from "./queue.js";
+import { idOf, type QueueOptions, type RunID, withPreset, withQueueOptions } from "./queue.js";
 import { renewalOf, repeating } from "./repeat.js";
 import { type ClientOptions, Route } from "./route.js";
 import * as runs from "./runs.js";
@@ -319,9 +319,11 @@ async function call<Result>(
   const { key, signal, timeout, instance, onInstance, onLog } = options;
   const { unique } = options as runs.StartOptions;
   if (unique !== undefined) throw new TypeError("unique is for a run, which others may share; use start and wait");
-  const request = withQueueOptions(actorRequest(target, arg), { ...options, id: undefined, atOnce: undefined });
+  const plain = actorRequest(target, arg);
+  const queued = withPreset(plain.path[1], options);
+  const request = withQueueOptions(plain, { ...queued, id: undefined, atOnce: undefined });
   const isQueued = request.query?.ordered ?? request.query?.background;
-  request.query = { ...request.query, call: isQueued };
+  request.query = { ...request.query, call: isQueued, lost_after: options.atLeastOnce ? runs.leaseOf(queued) : undefined };
   request.headers = { ...request.headers, "Idempotency-Key": key, "X-Tandem-No-Input": isQueued ? "true" : undefined };
   const job = await openWork<unknown, Result>(gateway, request, parent, { signal, timeout, instance, onInstance, onLog });
   if (!job.isStream || isQueued) return job.result();

@@ -7,6 +7,13 @@ import { duration } from "./waiting.js";
 export type RunID = string | { id: string };
 
 export interface AttemptOptions {
+  /**
+   * Whether the job is safe to repeat. With true, the run is retried after an error, after a drain, and about a minute
+   * after a crash, and it waits for a deploy. That stands for 25 `retries` on `error`, `drained` and `lost`, for
+   * `requeueOnDrain`, for a `lostAfter` of 45 seconds, and for a `deployWait` of an hour. Each of these overrides its
+   * value. False stands for no retries and no `requeueOnDrain`.
+   */
+  atLeastOnce?: boolean;
   /** How often a failed run is repeated. The default is that of the function, or else 0. */
   retries?: number;
   /** Which ends are retried. By default `error` and `drained`. */
@@ -51,6 +58,21 @@ export interface QueuedRunOptions extends QueueOptions {
   uniqueWhile?: "open" | "waiting";
   /** The id of the run: any UUID. The same start returns that run while the history has it. */
   id?: string;
+}
+
+/** internal/runproto/runopt/preset.go has the reasons for these values. */
+const atLeastOnce = {
+  retries: 25, retryOn: ["error", "drained", "lost"], requeueOnDrain: true, lostAfter: 45_000, deployWait: 3_600_000,
+} as const;
+
+/** Returns the options of a run of actor, with what `atLeastOnce` stands for. Those that are given stay. */
+export function withPreset<Options extends AttemptOptions>(actor: string | undefined, options: Options): Options {
+  if (options.atLeastOnce === undefined) return options;
+  if (typeof options.atLeastOnce !== "boolean") throw new TypeError("atLeastOnce is true or false");
+  const preset: AttemptOptions = options.atLeastOnce ? { ...atLeastOnce } : { retries: 0, requeueOnDrain: false };
+  if (actor?.startsWith("entity:")) delete preset.deployWait; // The queue refuses it for an entity.
+  const given = Object.entries(options).filter(([, value]) => value !== undefined);
+  return { ...preset, ...Object.fromEntries(given) } as Options;
 }
 
 export function idOf(run: RunID): string {

@@ -8,7 +8,7 @@ import { ignoreUncaughtCancels, visitorLeft } from "./middleware.js";
 import { pageLeft, pageShown } from "./page.js";
 import { offline } from "./offline.js";
 import { type Parent, parentHeader } from "./parent.js";
-import { type QueuedRunOptions, withQueueOptions } from "./queue.js";
+import { type QueuedRunOptions, withPreset, withQueueOptions } from "./queue.js";
 import { sendStart } from "./start.js";
 import { duration, onAbort, sleep, within } from "./waiting.js";
 import { type CancelAnswer, type LogOptions, sendCancel } from "./work.js";
@@ -233,10 +233,11 @@ async function enqueue(gateway: Gateway, request: Request, options: StartOptions
   throw new TandemError({ code: "old-gateway", detail: `run ${run.id} was canceled, because ${detail}`, hint });
 }
 
-export async function start(gateway: Gateway, plain: Request, parent: Parent, options: StartOptions): Promise<Run> {
+export async function start(gateway: Gateway, plain: Request, parent: Parent, given: StartOptions): Promise<Run> {
+  const options = withPreset(plain.path[1], given);
   const { label, batch, key, unattended, timeout, signal, priority, group, atOnce } = options;
   const request = withQueueOptions(plain, options);
-  const queue = options.queue || [priority, group, atOnce, request.query?.background].some((given) => given !== undefined);
+  const queue = options.queue || [priority, group, atOnce, request.query?.background].some((option) => option !== undefined);
   const headers = {
     ...request.headers,
     "Prefer": "respond-async",
@@ -255,7 +256,7 @@ export async function start(gateway: Gateway, plain: Request, parent: Parent, op
   const recorder = offline.recorder?.();
   if (recorder) {
     signal?.throwIfAborted();
-    return await recorder({ ...request, body: plain.body }, options) as Run;
+    return await recorder({ ...request, body: plain.body }, given) as Run;
   }
   if (queue) return enqueue(gateway, { ...request, query, headers, signal, deadline: gateway.queueDeadline() }, options);
   const countsFrom = performance.now(); // Each attempt has the whole timeout, because the run needs that.

@@ -26,6 +26,15 @@ test("each option implies the queue, and is not dropped for an earlier gateway",
   }
 });
 
+test("atLeastOnce gives a call its lease, and leaves out the wait that an entity cannot have", async (t) => {
+  const { client, requests } = await serving(t, [unknown("background"), answer()]);
+  await assert.rejects(client.call("a/b", null, { atLeastOnce: true, retries: undefined }), { code: "old-gateway" });
+  await client.start("entity:cart:7/b", null, { atLeastOnce: true });
+  const sent = requests.map(({ url, headers }) => [/lost_after=/.test(url), headers["x-tandem-retries"], "x-tandem-deploy-wait" in headers]);
+  assert.deepEqual(sent, [[true, "25", true], [true, "25", false]]);
+  await assert.rejects(client.start("a/b", null, { atLeastOnce: "yes" }), TypeError);
+});
+
 test("an option that would get lost is refused", async (t) => {
   const { client } = await serving(t, []);
   for (const options of [{ delay: Infinity }, { at: 5 }, { unique: "" }, { id: "" }, { retryOn: [] }, { id: "a", runId: "b" }]) {

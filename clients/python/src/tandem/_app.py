@@ -13,7 +13,7 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, overload
 
-from . import _around, _entity, _signature
+from . import _around, _entity, _preset, _signature
 from ._background import list_text, queue_seconds, time_text
 from ._connection import Connection
 from ._cron import Cron
@@ -60,7 +60,8 @@ class App(_AppState):
     and the entities of the app.
     With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
     The import must then leave no thread, process, connection or open GPU; start those in setup.
-    deploy_wait, requeue_on_drain and prefetch are the defaults of these options for all functions of the app.
+    at_least_once, deploy_wait, requeue_on_drain and prefetch are the defaults of these options for all functions
+    of the app.
     queue_timeout limits queue, schedule, status, retry and a cancel's silence. Give it a few seconds in a web app.
     It does not apply in workers, so that a job outlasts the restart of a server.
     Further arguments are settings of the pool, like start_timeout="5m".
@@ -77,8 +78,9 @@ class App(_AppState):
         slots: Sequence[Mapping[str, str | int]] | None = None,
         calls: Iterable[App | str] = (),
         fork: bool = False,
+        at_least_once: bool = False,
         deploy_wait: Seconds | None = None,
-        requeue_on_drain: bool = False,
+        requeue_on_drain: bool | None = None,
         prefetch: bool | None = None,
         queue_timeout: Seconds | None = None,
         **pool: Any,
@@ -90,6 +92,8 @@ class App(_AppState):
         if prefetch is not None and not isinstance(prefetch, bool):
             raise TypeError(f"prefetch is True or False, unlike {prefetch!r}")
         _check_owner(owner)
+        _preset.check(at_least_once)
+        self._at_least_once = at_least_once
         self._calls = [self, *_listed(calls)]
         self._deploy_wait = deploy_wait
         self._requeue_on_drain = requeue_on_drain
@@ -126,6 +130,7 @@ class App(_AppState):
         /,
         *,
         tool: bool | Mapping[str, Any] = False,
+        at_least_once: bool | None = None,
         lost_after: Seconds | None = None,
         retries: int | None = None,
         retry_on: str | Collection[str] | None = None,
@@ -145,6 +150,7 @@ class App(_AppState):
         /,
         *,
         tool: bool | Mapping[str, Any] = False,
+        at_least_once: bool | None = None,
         lost_after: Seconds | None = None,
         retries: int | None = None,
         retry_on: str | Collection[str] | None = None,
@@ -162,6 +168,10 @@ class App(_AppState):
         With tool, agents can call it through MCP. A dict gives settings of the tool, like {"timeout": "1m"}.
         It may also have the tool's name. Put this decorator above any others.
 
+        at_least_once says that the function is safe to repeat. Its runs are retried after an error, after a drain, and
+        about a minute after a crash, and they wait for a deploy. RunOptions has the options that it stands for. Each
+        of them overrides its value, whether you give it here, to the app or to a run.
+
         lost_after gives its runs a lease, like "5m" or 300: a run is killed and lost when no server has confirmed its
         machine for that long. It is from 10 seconds to 6 days, or "never". It overrides the lost_after of the app.
 
@@ -178,15 +188,25 @@ class App(_AppState):
         In place of these three, cron can be a Cron, which also has unique and expires.
         """
         marks = []  # The node checks their values when the pool starts.
-        if lease := time_text(lost_after):
+        _preset.check(at_least_once)
+        given = {
+            "retries": retries,
+            "retry_on": list_text(retry_on),
+            "retry_delay": time_text(retry_delay),
+            "timeout": time_text(timeout),
+            "deploy_wait": time_text(self._deploy_wait if deploy_wait is None else deploy_wait),
+            "requeue_on_drain": self._requeue_on_drain if requeue_on_drain is None else requeue_on_drain,
+            "prefetch": prefetch,
+        }
+        given = {name: value for name, value in given.items() if value is not None}
+        lease = time_text(lost_after)
+        if self._at_least_once if at_least_once is None else at_least_once:
+            given = {**_preset.AT_LEAST_ONCE, **given}
+            lease = lease or self._pool.get("lost_after") or _preset.LEASE
+        if lease:
             marks.append(helper().lost_after(lease))
-        wait = time_text(self._deploy_wait if deploy_wait is None else deploy_wait)
-        requeue = self._requeue_on_drain if requeue_on_drain is None else requeue_on_drain
-        if requeue or any(option is not None for option in (retries, retry_on, retry_delay, timeout, wait, prefetch)):
-            times = {"retry_delay": time_text(retry_delay), "timeout": time_text(timeout), "deploy_wait": wait}
-            ends = list_text(retry_on)
-            flags = {"requeue_on_drain": requeue, "prefetch": prefetch}
-            marks.append(helper().defaults(retries=retries, retry_on=ends, **flags, **times))
+        if given and given != {"requeue_on_drain": False}:
+            marks.append(helper().defaults(**given))
         if isinstance(cron, Cron):
             if timezone is not None or overlap is not None:
                 raise TypeError("give timezone and overlap to the Cron")
@@ -214,6 +234,7 @@ class App(_AppState):
         for mark in marks:
             mark(endpoint.handler)
         endpoint.defaults = vars(endpoint.handler)["_tandem_defaults"] or {}
+        endpoint.has_lease = bool(vars(endpoint.handler)["_tandem_lost_after"] or self._pool.get("lost_after"))
         if vars(endpoint.handler)["_tandem_schedule"]:
             _check_needs_no_argument(f)
         self._endpoints[f.__name__] = endpoint

@@ -21,6 +21,11 @@ class HasId(Protocol):
 class RunOptions(TypedDict, total=False):
     """Further arguments of `options`, `start` and `start_exec`. Each implies the queue."""
 
+    at_least_once: bool | None
+    """Whether the job is safe to repeat. With True, the run is retried after an error, after a drain, and about a
+    minute after a crash, and it waits for a deploy. That stands for retries=25, retry_on="error,drained,lost",
+    requeue_on_drain=True, lost_after="45s" and deploy_wait="1h", each of which you can also give yourself.
+    False stands for retries=0 and requeue_on_drain=False."""
     retries: int | None
     """How often a failed run is tried again. It keeps its id. A stream then begins again with its first value."""
     retry_on: str | Collection[str] | None

@@ -13,7 +13,7 @@ import types
 from collections.abc import Awaitable, Callable, Generator
 from typing import TYPE_CHECKING, Any, cast
 
-from . import _offline, _raised, _scope, _wire
+from . import _offline, _preset, _raised, _scope, _wire
 from ._connection import Connection, Room
 from ._data import Run
 from ._definition import Definition
@@ -46,6 +46,8 @@ class Caller:
 
     def __init__(self, endpoint: Definition, options: Options, is_blocking: bool) -> None:
         app = endpoint.app
+        if "at_least_once" in options.background:
+            options = _without_preset(options, endpoint)
         self.endpoint, self.options, self._is_blocking = endpoint, options, is_blocking
         self._is_queued = options != _NO_OPTIONS and options.order.is_given
         self._loop = None if is_blocking else app._connection.on_loop()
@@ -222,6 +224,15 @@ class Caller:
         if left <= 0:
             raise Timeout(f"not begun in time: {error.args[0]}", code="deadline", begun=False) from None
         await self.client._gateway.io.sleep(min(left, max(error.retry_after, PAUSE) * random.uniform(0.5, 1.5)))
+
+
+def _without_preset(options: Options, endpoint: Definition) -> Options:
+    """Replaces at_least_once by what it stands for, except where the function declares an option itself."""
+    given = options.background
+    if given["at_least_once"]:
+        given = {**{name: endpoint.defaults.get(name) for name in _preset.AT_LEAST_ONCE}, **given}
+    lease, background = _preset.expand(endpoint.target, options.lost_after, given)
+    return options._replace(lost_after=options.lost_after if endpoint.has_lease else lease, background=background)
 
 
 def _is_on_event_loop() -> bool:

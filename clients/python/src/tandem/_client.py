@@ -9,7 +9,7 @@ from collections.abc import AsyncIterable, Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
 
-from . import _job, _offline, _outage, _parent, _saved, _scope, _trace, _wire
+from . import _job, _offline, _outage, _parent, _preset, _saved, _scope, _trace, _wire
 from ._address import Verify
 from ._attach import Attachment
 from ._background import HasId, RunOptions, id_of, queue_seconds
@@ -355,8 +355,9 @@ class AsyncClient(_Schedules):
         RunOptions has the options for retries, for later and unique runs, and for runs that wait for others.
         """
         request = _wire.run_request(target, await read_argument(self._gateway.io, arg))
-        _wire.add_lost_after(request, lost_after)
-        order = Order(priority, group, replace, at_once, background)
+        lease, options = _preset.expand(target, lost_after, background)
+        _wire.add_lost_after(request, lease)
+        order = Order(priority, group, replace, at_once, options)
         return await self._start(request, queue, order, label, batch, key, run_id, unattended, timeout, on_behalf_of)
 
     async def start_exec(
@@ -384,8 +385,9 @@ class AsyncClient(_Schedules):
     ) -> Run:
         """Is like start, for the program of a pool. Its standard input is empty."""
         request = _wire.program_request(pool, args, env, dir=dir, merge=merge)
-        _wire.add_lost_after(request, lost_after)
-        order = Order(priority, group, replace, at_once, background)
+        lease, options = _preset.expand(pool, lost_after, background)
+        _wire.add_lost_after(request, lease)
+        order = Order(priority, group, replace, at_once, options)
         return await self._start(request, queue, order, label, batch, key, run_id, unattended, timeout, on_behalf_of)
 
     async def _start(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
 from typing_extensions import Concatenate, ParamSpec, Self, Unpack
 
+from . import _preset
 from ._background import RunOptions, headers_of
 from ._cron import Cron, add_schedule, remove_schedule
 from ._errors import BadValue, Error, OutputLost
@@ -324,10 +325,13 @@ class _Remote(Generic[P, R]):
         With an option that implies the queue, the method of an entity runs in whichever process its key then has.
         A run from start, queue or attach keeps on_behalf_of for all its methods, and logs only for its stream.
         """
-        headers_of(background)  # A wrong option fails now.
+        headers_of(_preset.expand("", None, background)[1])  # A wrong option fails now.
         if timeout == math.inf and "timeout" in self._endpoint.defaults:
             timeout = _NO_TIMEOUT  # A run that has none would get that of its function.
-        more = {**self._options.background, **{k: v for k, v in background.items() if v is not None}}
+        earlier = self._options.background
+        if background.get("at_least_once") is False:  # It overrides what the function declares.
+            earlier = {k: v for k, v in earlier.items() if k not in _preset.AT_MOST_ONCE}
+        more = {**earlier, **{k: v for k, v in background.items() if v is not None}}
         options = Options(
             timeout, on_behalf_of, key, label, batch, unattended, priority, group, replace, at_once, lost_after, more
         )

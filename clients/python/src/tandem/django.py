@@ -73,7 +73,8 @@ class _Task(Task):
 def options(task: Any = None, /, **given: Any) -> Any:
     """Returns the task with options of Function.options, like `options(ocr, unique="page-7").enqueue(7)`.
 
-    Without a task, it is a decorator: put `@options(retries=3)` above `@task`. Other back ends ignore the options.
+    Without a task, it is a decorator: put `@options(at_least_once=True)` above `@task`.
+    Other back ends ignore the options.
     """
     if unknown := given.keys() - _OPTIONS:
         raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
@@ -113,7 +114,7 @@ class Backend(BaseTaskBackend):
     """Queues each task as a run, whose label is the path of the task.
 
     The option app is the path of an App, or a dict with such a path for each of the QUEUES.
-    The option requeue_on_drain is the default of that option for its tasks.
+    The options at_least_once and requeue_on_drain are the defaults of these options for its tasks.
     A task that raises tandem.Snooze is READY again, and sends no task_finished.
     The option deploy_wait, like "10m", lets a task wait that long for a machine that has it and takes its arguments.
     A canceled task has the status FAILED, and the error tandem.Canceled.
@@ -139,6 +140,7 @@ class Backend(BaseTaskBackend):
         function = self._function(task.queue_name, ASYNC if inspect.iscoroutinefunction(task.func) else PLAIN)
         at = task.run_after and task.run_after.astimezone()
         function = function.options(label=task.module_path, priority=int(task.priority), at=at)
+        function = function.options(at_least_once=self.options.get("at_least_once") or None)
         if "requeue_on_drain" in self.options:
             function = function.options(requeue_on_drain=self.options["requeue_on_drain"])
         function = function.options(deploy_wait=self.options.get("deploy_wait"))
