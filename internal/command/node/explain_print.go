@@ -49,7 +49,11 @@ func (x explained) Table() cli.Table {
 	for _, a := range x.Attempts {
 		lines = append(lines, cli.Moment(a.Ended)+"  "+remote.DescribeAttempt(&a))
 	}
-	return cli.Table{Text: append(lines, x.descendantLines()...)}
+	lines = append(lines, x.descendantLines()...)
+	if x.Advice != "" {
+		lines = append(lines, "", x.Advice)
+	}
+	return cli.Table{Text: lines}
 }
 
 // Names returns the name of the canceller, if there is one.

@@ -1,0 +1,41 @@
+package lookup
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestAdvice_isOnlyForRunsThatThePresetWouldHaveHelped(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1e9, 0)
+	for name, c := range map[string]struct {
+		run        journal.Run
+		isRejected bool
+		want       string
+	}{
+		"stuck for a day":             {run: journal.Run{State: journal.RunUnknown, Retries: 5, SettlesAt: now.Add(24 * time.Hour)}, want: "is silent"},
+		"stuck without retries":       {run: journal.Run{State: journal.RunUnknown}, want: "is silent"},
+		"silent with the preset":      {run: journal.Run{State: journal.RunUnknown, Retries: 25, SettlesAt: now.Add(time.Minute)}},
+		"lost without retries":        {run: journal.Run{State: journal.RunLost}, want: "loss of its machine"},
+		"lost with retries left":      {run: journal.Run{State: journal.RunLost, Attempt: 1, Retries: 5}, want: "loss of its machine"},
+		"lost at the last attempt":    {run: journal.Run{State: journal.RunLost, Attempt: 26, Retries: 25}},
+		"lost after a cancel":         {run: journal.Run{State: journal.RunLost, Canceller: identity.ActorID{Name: "ann", UUID: identity.New()}}},
+		"drained":                     {run: journal.Run{State: journal.RunCanceled, Drained: true}, want: "stop of its machine"},
+		"canceled":                    {run: journal.Run{State: journal.RunCanceled}},
+		"failed without retries":      {run: journal.Run{State: journal.RunFailed}, want: "no retries"},
+		"failed for good":             {run: journal.Run{State: journal.RunFailed, Attempt: 1, Retries: 25}},
+		"rejected at once":            {run: journal.Run{State: journal.RunFailed, Retries: 3}, isRejected: true, want: "deploy-wait"},
+		"rejected after a long wait":  {run: journal.Run{State: journal.RunFailed, Since: now, Ended: now.Add(time.Hour)}, isRejected: true},
+		"timed out":                   {run: journal.Run{State: journal.RunDeadline}},
+		"succeeded without an option": {run: journal.Run{State: journal.RunOK}},
+	} {
+		got := adviceFor(&c.run, c.isRejected, now)
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
