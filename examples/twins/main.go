@@ -46,8 +46,8 @@ func main() {
 				http.Error(w, "in must be a duration like 24h", http.StatusBadRequest)
 				return
 			}
-			// The retries are for a node that fails just as the reminder fires.
-			options := cluster.RunOptions{Delay: delay, Retries: 3, RetryOn: "error,drained,lost", LostAfter: 10 * time.Second}
+			// It is repeated if a node fails just as the reminder fires.
+			options := cluster.RunOptions{Delay: delay, AtLeastOnce: true, LostAfter: 10 * time.Second}
 			if _, err := Remind.Queue(r.Context(), twin(r), r.FormValue("chore"), options); err != nil {
 				http.Error(w, err.Error(), http.StatusBadGateway)
 			}

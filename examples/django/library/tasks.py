@@ -18,7 +18,7 @@ from .work import app
 
 LINES_PER_PAGE = 20
 
-retried = options(retries=3, retry_on="error,drained,lost")
+retried = options(at_least_once=True, retries=3)
 
 
 @retried
