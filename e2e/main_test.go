@@ -105,7 +105,7 @@ func build(m *testing.M) (int, error) {
 		cmd.Args = append(cmd.Args, "-tags=grpcnotrace")
 		cmd.Args = append(cmd.Args, "./gotasks") // Only a long trial runs it.
 	}
-	cmd.Args = append(cmd.Args, "../cmd/...", "../examples/search", "./peer")
+	cmd.Args = append(cmd.Args, "../cmd/...", "../examples/search", "./peer", "./week")
 	cmd.Env = append(os.Environ(), "GOGC=400") // The linker then spends less time on garbage.
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("build the binaries: %w\n%s", err, out)

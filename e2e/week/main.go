@@ -1,0 +1,78 @@
+//go:build unix
+
+// Week is the Go application of the trial that lives through an ordinary week. It sets no option but AtLeastOnce.
+// testdata/week/shop.py is the same application in Python.
+//
+// Its variables say which version it is:
+//
+//	WEEK_FIELD     if set, the argument of its jobs has a coupon
+//	WEEK_FUNCTION  if set, it has the endpoint gift
+//	WEEK_START     "slow" or "broken"
+//	WEEK_ADDR      the address of its web server
+//	WEEK_DIR       the directory of the ledger and the locks
+//	WEEK_PROCESS   its name in the ledger
+package main
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/server"
+	"github.com/tandem-actors/tandem/service"
+)
+
+const slowStart = 4 * time.Second
+
+// An order is the argument of a job.
+type order interface {
+	plainOrder | couponOrder
+	task() task
+}
+
+type plainOrder struct {
+	Task task `json:"task"`
+}
+
+type couponOrder struct {
+	Task   task   `json:"task"`
+	Coupon string `json:"coupon"`
+}
+
+func (o plainOrder) task() task  { return o.Task }
+func (o couponOrder) task() task { return o.Task }
+
+func main() {
+	setup := setUp[plainOrder]
+	if os.Getenv("WEEK_FIELD") != "" {
+		setup = setUp[couponOrder]
+	}
+	server.Main(server.FromEnv(), setup)
+}
+
+func setUp[O order](ctx context.Context, node *cluster.Node) error {
+	switch os.Getenv("WEEK_START") {
+	case "slow":
+		time.Sleep(slowStart)
+	case "broken":
+		return errors.New("this version is broken")
+	}
+	do := func(ctx context.Context, o O) (string, error) { return work(ctx, o.task()) }
+	tick := func(ctx context.Context, _ cluster.None) (string, error) { return work(ctx, task{Lock: "go-tick"}) }
+	endpoints := []cluster.Endpoint{
+		cluster.Func[O, string]("mail").Serve(do).AtLeastOnce(),
+		cluster.Func[O, string]("charge").Serve(do),
+		cluster.Func[cluster.None, string]("tick").Serve(tick).AtLeastOnce().WithSchedule(cluster.Schedule{Cron: "@every 2s"}),
+	}
+	if os.Getenv("WEEK_FUNCTION") != "" {
+		endpoints = append(endpoints, cluster.Func[O, string]("gift").Serve(do).AtLeastOnce())
+	}
+	if _, err := node.Spawn(ctx, "goshop", endpoints...); err != nil {
+		return err
+	}
+	web := site[O]{node.Named("goshop")}
+	return service.HTTP(ctx, &http.Server{Addr: os.Getenv("WEEK_ADDR"), Handler: web.routes(), ReadHeaderTimeout: time.Minute})
+}

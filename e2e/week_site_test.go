@@ -1,0 +1,318 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
+)
+
+// weekPatience bounds each wait of a week. A drain may take 30 seconds, and the retry after a crash a minute.
+const weekPatience = 2 * time.Minute
+
+// The roles of processes.
+const (
+	weekServer  = "server"
+	weekCopy    = "go"     // A copy of the Go application, which has a web server and does jobs.
+	weekMachine = "python" // A node that runs the Python application.
+	weekWeb     = "web"    // The web server of the Python application.
+)
+
+// A weekVersion is a version of both applications.
+type weekVersion struct {
+	hasField, hasFunction bool
+	start                 string // Empty, "slow" or "broken".
+}
+
+func (v weekVersion) hasCodeOf(other weekVersion) bool {
+	return v.hasField == other.hasField && v.hasFunction == other.hasFunction
+}
+
+// A weekProcess is one start of a program. The next start on its machine has the same home and settings.
+type weekProcess struct {
+	*program
+	role, name string
+	id         string // Its name in the ledger.
+	home, addr string
+	settings   []string // Variables, or the flags of a server.
+	hasServer  bool
+	version    weekVersion
+}
+
+// A weekSite is the cluster and its applications.
+type weekSite struct {
+	*testing.T
+	dir      string
+	version  weekVersion    // That of the last deploy which has ended.
+	database *pgtest.Server // Nil with the built-in store.
+	env      []string       // Of all servers.
+	starts   int
+
+	url, joinToken string
+
+	mu        sync.Mutex
+	processes []*weekProcess // Those that are ready. Like a load balancer, the load sends its requests to these.
+}
+
+func startWeekSite(t *testing.T, store string, isEmbedded bool) *weekSite {
+	s := &weekSite{T: t, dir: t.TempDir()}
+	s.check(os.Mkdir(filepath.Join(s.dir, "locks"), 0o700))
+	s.check(os.WriteFile(filepath.Join(s.dir, "ledger"), nil, 0o600))
+	if store == "postgres" {
+		s.database = pgtest.Start(t, "")
+		s.env = []string{"TANDEM_DATABASE=" + s.database.URL(t)}
+	}
+	first := s.startAgain(s.newServer(isEmbedded))[0]
+	join := first.prints(1, `tandem join (\S+) --token (\S+)`)
+	s.url, s.joinToken = join[1], join[2]
+	var rest []*weekProcess
+	if isEmbedded {
+		pair := first.prints(1, `(TANDEM_JOIN=\S+) (TANDEM_JOIN_TOKEN=\S+)`)
+		for range 2 {
+			further := s.newServer(true)
+			further.settings = append(further.settings, pair[1:]...)
+			s.startAgain(further)
+		}
+	} else {
+		rest = append(rest, s.newProcess(weekCopy), s.newProcess(weekCopy))
+	}
+	login := first.prints(1, `tandem login (\S+) --token (\S+)`)
+	if _, stderr, code := run(t, s.homeEnv(filepath.Join(s.dir, weekWeb)), "tandem", "login", login[1], "--token", login[2]); code != 0 {
+		t.Fatal(stderr)
+	}
+	s.startAgain(append(rest, s.newProcess(weekMachine), s.newProcess(weekMachine), s.newProcess(weekWeb))...)
+	return s
+}
+
+func (s *weekSite) check(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+// newProcess returns a process on a new machine, which has not started.
+func (s *weekSite) newProcess(role string) *weekProcess {
+	s.starts++
+	p := &weekProcess{role: role, name: fmt.Sprint(role, s.starts), addr: testkit.FreeAddr(s.T), version: s.version}
+	p.home = filepath.Join(s.dir, p.name)
+	switch role {
+	case weekWeb:
+		p.home = filepath.Join(s.dir, weekWeb) // It has the login.
+	case weekCopy:
+		p.settings = []string{"TANDEM_CLUSTER=" + s.url, "TANDEM_JOIN_TOKEN=" + s.joinToken}
+	}
+	return p
+}
+
+func (s *weekSite) newServer(isEmbedded bool) *weekProcess {
+	addr := func() string { return testkit.FreeAddr(s.T) }
+	if isEmbedded {
+		p := s.newProcess(weekCopy)
+		p.hasServer, p.settings = true, append([]string{"TANDEM_LISTEN=" + addr()}, s.env...)
+		return p
+	}
+	p := s.newProcess(weekServer)
+	p.hasServer, p.settings = true, []string{
+		"--advertise=127.0.0.1", "--http=" + p.addr, "--gateway=" + addr(), "--nats-listen=" + addr(), "--direct=" + addr(),
+		"--nats-cluster-port=" + strconv.Itoa(testkit.FreePort(s.T)), "--gossip=" + addr(), "--ring=" + addr(),
+	}
+	return p
+}
+
+func (s *weekSite) homeEnv(home string) []string {
+	return []string{"HOME=" + home, "XDG_CONFIG_HOME=" + filepath.Join(home, "config"), "XDG_STATE_HOME=" + filepath.Join(home, "state")}
+}
+
+// launchOn starts a new process on the machine of p, with the version of p.
+func (s *weekSite) launchOn(p weekProcess) *weekProcess {
+	s.starts++
+	p.id = fmt.Sprint(p.name, ".", s.starts)
+	env := append(s.homeEnv(p.home), "WEEK_DIR="+s.dir, "WEEK_PROCESS="+p.id, "WEEK_ADDR="+p.addr, "WEEK_START="+p.version.start)
+	var cmd *exec.Cmd
+	switch p.role {
+	case weekServer:
+		cmd = exec.Command(filepath.Join(bin, "tandem"), append([]string{"server", "--name", p.name}, p.settings...)...)
+		env = append(env, s.env...)
+	case weekCopy:
+		cmd = exec.Command(filepath.Join(bin, "week"))
+		env = slices.Concat(env, p.settings, []string{"TANDEM_NAME=" + p.name, "TANDEM_STATE_DIR=" + filepath.Join(p.home, "data")})
+		if p.version.hasField {
+			env = append(env, "WEEK_FIELD=1")
+		}
+		if p.version.hasFunction {
+			env = append(env, "WEEK_FUNCTION=1")
+		}
+	case weekMachine:
+		cmd = exec.Command(filepath.Join(bin, "tandem"), "join", s.url, "--name", p.name, "--app", "shop:app")
+		env = append(env, "TANDEM_JOIN_TOKEN="+s.joinToken)
+	case weekWeb:
+		cmd = exec.Command("python3", "shop.py")
+	}
+	source, err := filepath.Abs("../clients/python/src")
+	s.check(err)
+	cmd.Dir = s.codeOf(p.version)
+	p.program = launch(s.T, append(env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+filepath.Join(bin, "pycache")), cmd)
+	s.mark("start", &p)
+	return &p
+}
+
+// codeOf returns a directory with that version of the Python application.
+func (s *weekSite) codeOf(v weekVersion) string {
+	dir := filepath.Join(s.dir, fmt.Sprint("code-", v.hasField, "-", v.hasFunction, "-", v.start))
+	if os.Mkdir(dir, 0o700) != nil {
+		return dir
+	}
+	shop, err := os.ReadFile("testdata/week/shop.py")
+	s.check(err)
+	s.check(os.WriteFile(filepath.Join(dir, "shop.py"), shop, 0o600))
+	inPython := map[bool]string{false: "False", true: "True"}
+	version := fmt.Sprintf("HAS_FIELD, HAS_FUNCTION, START = %s, %s, %q\n", inPython[v.hasField], inPython[v.hasFunction], v.start)
+	s.check(os.WriteFile(filepath.Join(dir, "version.py"), []byte(version), 0o600))
+	return dir
+}
+
+// weekReady has the line by which each role says that it is ready.
+var weekReady = map[string]string{weekServer: "  dashboard  ", weekCopy: "service ready", weekMachine: "joined the cluster", weekWeb: "service ready"}
+
+// startAgain starts a process on the machine of each, and returns the new processes when all are ready.
+func (s *weekSite) startAgain(all ...*weekProcess) (started []*weekProcess) {
+	for _, p := range all {
+		started = append(started, s.launchOn(*p))
+	}
+	for _, p := range started {
+		s.await(p.id+" is ready", func() bool {
+			select {
+			case <-p.done:
+				s.Fatalf("%s has exited with %d", p.id, p.wait())
+			default:
+			}
+			return slices.ContainsFunc(p.printed(), func(line string) bool { return strings.Contains(line, weekReady[p.role]) })
+		})
+		s.mu.Lock()
+		s.processes = append(s.processes, p)
+		s.mu.Unlock()
+	}
+	return started
+}
+
+func (s *weekSite) await(what string, holds func() bool) {
+	s.Helper()
+	for deadline := time.Now().Add(weekPatience); !holds(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			s.Fatalf("%s: not within %v", what, weekPatience)
+		}
+	}
+}
+
+// add starts a process on a new machine.
+func (s *weekSite) add(role string, v weekVersion) *weekProcess {
+	p := s.newProcess(role)
+	p.version = v
+	return s.startAgain(p)[0]
+}
+
+// replace returns a process with the version v in place of p. A server restarts on its machine. Any other process stops
+// when a new machine is ready, and never returns.
+func (s *weekSite) replace(p *weekProcess, v weekVersion) *weekProcess {
+	if !p.hasServer {
+		defer s.stopAll([]*weekProcess{p})
+		return s.add(p.role, v)
+	}
+	s.stopAll([]*weekProcess{p})
+	next := *p
+	next.version = v
+	return s.startAgain(&next)[0]
+}
+
+// tryBroken is like replace, but the new version fails at its start, and the old one stays or returns.
+func (s *weekSite) tryBroken(p *weekProcess, v weekVersion) {
+	next := *p
+	if p.hasServer {
+		s.stopAll([]*weekProcess{p})
+		defer s.startAgain(p)
+	} else {
+		next = *s.newProcess(p.role)
+	}
+	next.version = v
+	if broken := s.launchOn(next); s.exitOf(broken) == 0 {
+		s.Errorf("%s is broken, but has exited with 0", broken.id)
+	}
+}
+
+func (s *weekSite) exitOf(p *weekProcess) int {
+	s.Helper()
+	select {
+	case <-p.done:
+	case <-time.After(weekPatience):
+		s.Fatalf("%s does not end", p.id)
+	}
+	return p.wait()
+}
+
+// stopAll stops processes in order, all at once.
+func (s *weekSite) stopAll(all []*weekProcess) {
+	for _, p := range all {
+		s.end("stop", p, syscall.SIGTERM)
+	}
+	for _, p := range all {
+		if code := s.exitOf(p); code != 0 {
+			s.Errorf("the orderly stop of %s has exited with %d", p.id, code)
+		}
+		s.mark("exit", p)
+	}
+}
+
+func (s *weekSite) kill(p *weekProcess) {
+	s.end("crash", p, syscall.SIGKILL)
+	s.exitOf(p)
+}
+
+func (s *weekSite) end(event string, p *weekProcess, signal syscall.Signal) {
+	s.mu.Lock()
+	s.processes = slices.DeleteFunc(s.processes, func(other *weekProcess) bool { return other == p })
+	s.mu.Unlock()
+	s.mark(event, p)
+	p.signal(signal)
+}
+
+// mark notes in the ledger what happens to p.
+func (s *weekSite) mark(event string, p *weekProcess) {
+	s.Logf("%s   %s %s", time.Now().Format("15:04:05.000"), event, p.id)
+	s.note(event, p.id, "-")
+}
+
+// note appends a line to the ledger. Any goroutine may call it.
+func (s *weekSite) note(event, process, run string) {
+	f, err := os.OpenFile(filepath.Join(s.dir, "ledger"), os.O_WRONLY|os.O_APPEND, 0)
+	if err == nil {
+		_, err = fmt.Fprintln(f, event, process, run, "-")
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		s.Error(err)
+	}
+}
+
+func (s *weekSite) all() []*weekProcess {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.processes)
+}
+
+func (s *weekSite) withRole(role string) []*weekProcess {
+	return slices.DeleteFunc(s.all(), func(p *weekProcess) bool { return p.role != role })
+}

@@ -1,0 +1,257 @@
+//go:build linux
+
+package e2e_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+// This trial lives through an ordinary week. An application in Go and one in Python take steady work, while a seed draws
+// deploys, stops and one crash. The applications keep the default settings, except that most jobs run at least once.
+// week_site_test.go has the processes, week_load_test.go the work, and week_check_test.go the rules.
+
+var (
+	weekSeed   = flag.Uint64("week.seed", 1, "the first seed of TestLongWeek")
+	weekStores = flag.String("week.stores", "embedded,postgres", "the stores of TestLongWeek")
+)
+
+// A weekEvent returns when the site is whole again.
+type weekEvent struct {
+	name   string
+	happen func(*week)
+}
+
+var (
+	weekDeploy   = weekEvent{"deploy", func(w *week) { w.deploy(w.changed(w.rand.IntN(2) == 0), nil) }}
+	weekField    = weekEvent{"deploy of a field", func(w *week) { w.deploy(w.changed(true), nil) }}
+	weekRollback = weekEvent{"rollback", (*week).rollBack}
+	weekRestart  = weekEvent{"restart of everything", (*week).restartAll}
+	weekCrash    = weekEvent{"crash", (*week).crash}
+
+	weekEvents = []weekEvent{
+		weekDeploy, weekField, weekRollback, weekRestart,
+		{"slow version", (*week).deploySlowly},
+		{"broken version", (*week).deployBroken},
+		{"pause during a deploy", (*week).deployWithPause},
+		{"pause", func(w *week) { w.pause(w.anyNode()) }},
+		{"scaling", (*week).scale},
+		{"restart of the database", (*week).restartStore},
+	}
+)
+
+func TestWeek(t *testing.T) {
+	t.Parallel()
+	w := newWeek(t, 0, "embedded")
+	w.isShort = true
+	w.live(weekRollback, weekRestart, weekField, weekCrash)
+}
+
+func TestLongWeek(t *testing.T) {
+	seeds := testkit.Long(t)
+	t.Parallel()
+	for i := range uint64(seeds) {
+		for store := range strings.SplitSeq(*weekStores, ",") {
+			t.Run(fmt.Sprintf("%s,seed=%d", store, *weekSeed+i), func(t *testing.T) {
+				t.Parallel()
+				w := newWeek(t, *weekSeed+i, store)
+				events := slices.Clone(weekEvents)
+				w.rand.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
+				const drawn = 6
+				w.live(slices.Insert(events[:drawn], w.rand.IntN(drawn+1), weekCrash)...)
+			})
+		}
+	}
+}
+
+// A week is one life of the site. Only the goroutine of its test changes the site.
+type week struct {
+	*weekSite
+	rand    *rand.Rand
+	load    *weekLoad
+	isShort bool // It draws nothing for which it would have to wait long.
+}
+
+// newWeek starts a site. With an odd seed, three copies of the Go application embed its servers. Otherwise it has one
+// server of its own.
+func newWeek(t *testing.T, seed uint64, store string) *week {
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip(err)
+	}
+	w := &week{rand: rand.New(rand.NewPCG(seed, 7)), weekSite: startWeekSite(t, store, seed%2 == 1)}
+	w.load = startWeekLoad(w.weekSite, seed)
+	return w
+}
+
+func (w *week) live(events ...weekEvent) {
+	for _, e := range events {
+		time.Sleep(w.between(time.Second, 2*time.Second))
+		w.Logf("%s %s", time.Now().Format("15:04:05.000"), e.name)
+		e.happen(w)
+	}
+	w.load.finish()
+	w.checkWeek()
+	w.stopAll(w.all())
+}
+
+func (w *week) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(w.rand.Int64N(int64(most-least)))
+}
+
+func (w *week) anyNode() *weekProcess {
+	nodes := slices.DeleteFunc(w.all(), func(p *weekProcess) bool { return p.role == weekWeb })
+	return nodes[w.rand.IntN(len(nodes))]
+}
+
+// changed returns the present version with its field, or else its function, added or removed.
+func (w *week) changed(isField bool) weekVersion {
+	v := w.version
+	if isField {
+		v.hasField = !v.hasField
+	} else {
+		v.hasFunction = !v.hasFunction
+	}
+	return v
+}
+
+// added returns the present version with one more feature. If it has both, one is removed first.
+func (w *week) added() weekVersion {
+	if w.version.hasField && w.version.hasFunction {
+		w.deploy(w.changed(true), nil)
+	}
+	return w.changed(!w.version.hasField)
+}
+
+// deploy replaces the processes one by one, the web server first. It calls meanwhile, unless that is nil, when each
+// application has one new process and old ones.
+func (w *week) deploy(to weekVersion, meanwhile func(first []*weekProcess)) {
+	w.load.use(to, w.version) // The manual says to stop using a feature before its removal.
+	w.replace(w.withRole(weekWeb)[0], to)
+	copies, machines := w.withRole(weekCopy), w.withRole(weekMachine)
+	first := []*weekProcess{w.replace(copies[0], to), w.replace(machines[0], to)}
+	w.load.use(to, to)
+	if meanwhile != nil {
+		meanwhile(first)
+	}
+	to.start = ""
+	for _, p := range w.all() {
+		if p.role != weekServer && !p.version.hasCodeOf(to) {
+			w.replace(p, to)
+		}
+	}
+	w.version = to
+}
+
+// rollBack takes a new version away while runs wait that only it accepts. The deploy then goes on, as with a fix.
+func (w *week) rollBack() {
+	w.deploy(w.added(), func(first []*weekProcess) {
+		time.Sleep(2 * time.Second)
+		for _, p := range first {
+			w.replace(p, w.version)
+		}
+		time.Sleep(w.between(3*time.Second, 6*time.Second))
+	})
+}
+
+func (w *week) deploySlowly() {
+	to := w.added()
+	to.start = "slow"
+	w.deploy(to, nil)
+}
+
+func (w *week) deployBroken() {
+	to := w.added()
+	broken := to
+	broken.start = "broken"
+	w.load.use(to, w.version)
+	w.replace(w.withRole(weekWeb)[0], to)
+	w.tryBroken(w.withRole(weekCopy)[0], broken)
+	w.tryBroken(w.withRole(weekMachine)[0], broken)
+	w.deploy(to, nil)
+}
+
+func (w *week) deployWithPause() {
+	w.deploy(w.added(), func(first []*weekProcess) {
+		time.Sleep(time.Second)
+		w.pause(first...)
+	})
+}
+
+func (w *week) pause(all ...*weekProcess) {
+	for _, p := range all {
+		w.mark("pause", p)
+		p.signal(syscall.SIGSTOP)
+	}
+	time.Sleep(w.between(4*time.Second, 8*time.Second))
+	for _, p := range all {
+		p.signal(syscall.SIGCONT)
+	}
+}
+
+// scale adds a copy and a machine, and removes them while they have work that outlasts their drain.
+func (w *week) scale() {
+	added := []*weekProcess{w.add(weekCopy, w.version), w.add(weekMachine, w.version)}
+	w.load.queueLongWork()
+	time.Sleep(2 * time.Second)
+	w.stopAll(added)
+}
+
+// restartAll stops the servers before the others, after them, or together with them. It starts all at once.
+func (w *week) restartAll() {
+	all := w.all()
+	servers := slices.DeleteFunc(slices.Clone(all), func(p *weekProcess) bool { return !p.hasServer })
+	others := slices.DeleteFunc(slices.Clone(all), func(p *weekProcess) bool { return p.hasServer })
+	orders := [][][]*weekProcess{{servers, others}, {others, servers}, {all}}
+	for _, p := range all {
+		w.mark("stop", p) // A job may now lose its lease before its own process gets the signal.
+	}
+	order := orders[w.rand.IntN(len(orders))]
+	if w.isShort {
+		order = orders[0]
+	}
+	for _, group := range order {
+		w.stopAll(group)
+	}
+	if w.database != nil {
+		w.database.Restart(w.T)
+	}
+	w.startAgain(all...)
+}
+
+// restartStore restarts PostgreSQL, or else each server in turn.
+func (w *week) restartStore() {
+	if w.database != nil {
+		w.database.Stop()
+		time.Sleep(w.between(time.Second, 5*time.Second))
+		w.database.Restart(w.T)
+		return
+	}
+	for _, p := range w.all() {
+		if p.hasServer {
+			w.stopAll([]*weekProcess{p})
+			w.startAgain(p)
+		}
+	}
+}
+
+// crash kills a process. A server starts again. Another process may instead be replaced by a new machine.
+func (w *week) crash() {
+	defer w.load.withoutCharges()() // They do not run at least once, so a crash may lose them.
+	p := w.anyNode()
+	w.kill(p)
+	time.Sleep(w.between(time.Second, 3*time.Second))
+	if p.hasServer || w.isShort || w.rand.IntN(2) == 0 {
+		w.startAgain(p)
+	} else {
+		w.add(p.role, p.version)
+	}
+}
