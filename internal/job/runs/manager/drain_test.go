@@ -28,3 +28,22 @@ func TestDrain_keepsAnUnreadResultAlthoughASingletonFailsAtItsEnd(t *testing.T) 
 		}
 	})
 }
+
+// The call of the last run ends a moment before its manager has the outcome. Which goroutine goes on first is a matter of
+// chance, so the test tries often.
+func TestDrain_awaitsTheOutcomeOfItsLastRun(t *testing.T) {
+	t.Parallel()
+	for range 100 {
+		inWorld(t, Limits{}, func(w *world) {
+			w.start("count", 1, runs.Forever)
+			if err := w.manager.Drain(w.Context()); err != nil {
+				w.Error(err)
+			}
+			w.manager.mu.Lock()
+			defer w.manager.mu.Unlock()
+			if len(w.manager.ended) == 0 && len(w.manager.all) > 0 {
+				w.Error("the drain has ended before its run, which the stop would now cancel")
+			}
+		})
+	}
+}

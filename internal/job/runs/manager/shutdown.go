@@ -18,9 +18,10 @@ const (
 	stopTimeout = 500 * time.Millisecond // How long CancelAll waits for readers to learn why their runs ended.
 	// groupTimeout is how long Leave waits for the end of runs that others wait for, beyond the ladders of its pools. A
 	// run of a group that takes longer is lost.
-	groupTimeout = 5 * time.Second
-	keepUnread   = time.Minute           // How long after its end an unread run holds up a drain.
-	drainPoll    = 20 * time.Millisecond // How often a drain checks whether it is done.
+	groupTimeout    = 5 * time.Second
+	concludeTimeout = 5 * time.Second       // How long a drain waits for the outcomes of runs whose calls have ended.
+	keepUnread      = time.Minute           // How long after its end an unread run holds up a drain.
+	drainPoll       = 20 * time.Millisecond // How often a drain checks whether it is done.
 )
 
 // Drain stops taking queued runs, and waits until the node's work has ended and the dispatcher knows that. Then it
@@ -34,6 +35,10 @@ func (m *Manager) Drain(ctx context.Context) error {
 	if err != nil && !errors.As(err, new(*cluster.EndError)) {
 		return err
 	}
+	// The call of a run ends a moment before the run has its outcome. The stop would cancel that finished work.
+	concluding, stopConcluding := context.WithTimeout(ctx, concludeTimeout)
+	defer stopConcluding()
+	m.await(concluding, func() bool { return m.hasNone(func(r *run) bool { return !r.state.isFinal() }) })
 	// Wait for the dispatcher to confirm the runs that ended, and the unstarted ones that this node gave back to the
 	// queue. They would otherwise count as lost.
 	returning, stop := context.WithTimeout(ctx, keepUnread)
