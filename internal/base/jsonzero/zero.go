@@ -30,14 +30,7 @@ func newReader(text []byte) (_ reader, ok bool) {
 func (r *reader) zero() bool {
 	switch r.rest[0] {
 	case '[':
-		count := 0
-		for r.next() {
-			if !r.zero() {
-				return false
-			}
-			count++
-		}
-		return MayBeArray(count)
+		return !r.next() // A list of zeros is more often a slice that somebody has filled than an array.
 	case '{':
 		for r.next() {
 			name := r.name()
@@ -50,16 +43,10 @@ func (r *reader) zero() bool {
 	switch literal := r.value(); string(literal) {
 	case `null`, `false`, `""`, `"0001-01-01T00:00:00Z"`, `"00000000-0000-0000-0000-000000000000"`:
 		return true
-	case `"0"`, `"false"`, `"\"\""`: // A field with the option string writes these.
-		return true
 	default:
 		return len(bytes.Trim(literal, "0.")) == 0
 	}
 }
-
-// MayBeArray reports whether a list of so many zeros may be a zero value. Programs hardly have arrays of one element,
-// so such a list is taken for a slice, whose element was added on purpose.
-func MayBeArray(length int) bool { return length != 1 }
 
 // MayNameField reports whether a name is likely that of a field. An empty one or a number is taken for the key of a map,
 // whose entry was added on purpose.

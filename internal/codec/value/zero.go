@@ -67,9 +67,10 @@ func (r *reader) zero() bool {
 	case majorText:
 		text, err := r.bytes(major, n)
 		return err == nil && len(text) == 0
-	case majorBytes: // An array of bytes, such as a UUID.
+	case majorBytes:
+		var uuid [16]byte
 		data, err := r.bytes(major, n)
-		return err == nil && jsonzero.MayBeArray(len(data)) && len(bytes.TrimLeft(data, "\x00")) == 0
+		return err == nil && (len(data) == 0 || bytes.Equal(data, uuid[:]))
 	case majorArray, majorMap:
 		return r.zeroParts(major, n)
 	}
@@ -79,17 +80,14 @@ func (r *reader) zero() bool {
 // errNotZero ends the reading of a list or a map.
 var errNotZero = errors.New("a part is not zero")
 
-// zeroParts reports whether the n parts of a list or a map are those of a zero array or struct.
+// zeroParts reports whether the n parts of a list or a map are those of an empty list or a zero struct.
 func (r *reader) zeroParts(major byte, n uint64) bool {
-	count := 0
-	err := r.parts(n, func(int) error {
-		count++
-		if major == majorMap && !r.cutFieldName() || !r.zero() {
+	return r.parts(n, func(int) error {
+		if major == majorArray || !r.cutFieldName() || !r.zero() {
 			return errNotZero
 		}
 		return nil
-	})
-	return err == nil && (major == majorMap || jsonzero.MayBeArray(count))
+	}) == nil
 }
 
 // cutFieldName reads a key, and reports whether it is likely the name of a field. A map has the others as its keys.

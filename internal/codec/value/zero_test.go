@@ -69,19 +69,15 @@ func TestDecode_ignoresAnUnknownFieldThatIsZero(t *testing.T) {
 	t.Parallel()
 	type nested struct {
 		At   time.Time
-		Box  [2][2]float64
 		Part struct{ Names []string }
 		Any  any
 	}
 	for _, v := range []any{
 		0, uint8(0), 0.0, float32(0), "", false, (*int)(nil), []int(nil), []int{}, []byte(nil), []byte{}, map[string]int(nil), map[int]int{},
-		struct{}{}, nested{}, [3]int{}, [32]byte{}, [2]string{}, time.Time{}, time.Duration(0), uuid.UUID{}, identity.UUID{}, uuid.NullUUID{},
+		struct{}{}, nested{}, time.Time{}, time.Duration(0), uuid.UUID{}, identity.UUID{}, uuid.NullUUID{},
 		sql.NullTime{}, sql.NullString{}, netip.Addr{}, url.URL{}, big.Int{}, json.Number(""), json.RawMessage(nil),
 	} {
 		wantGone(t, v, "", true)
-	}
-	for _, v := range []any{0, 0.0, "", false, (*int)(nil)} {
-		wantGone(t, v, `json:",string"`, true)
 	}
 }
 
@@ -90,13 +86,13 @@ func TestDecode_refusesAnUnknownFieldThatIsSet(t *testing.T) {
 	for _, v := range []any{
 		1, -1, 1e-300, " ", true, new(1), []int{0}, []string{""}, []byte{0}, []int{0, 1}, []struct{}{{}}, [2]byte{0, 1},
 		map[string]int{"a": 1}, map[int]bool{7: false}, struct{ A, B int }{0, 1}, time.Unix(0, 0), time.Second, uuid.UUID{15: 1},
-		sql.NullInt64{Valid: true}, netip.IPv4Unspecified().Next(),
+		"0", "false", []int{0, 0}, []byte{0, 0}, sql.NullInt64{Valid: true}, netip.IPv4Unspecified().Next(),
 	} {
 		wantGone(t, v, "", false)
 	}
 	wantGone(t, 1, `json:",string"`, false)
 	// Only CBOR shows that these are set.
-	for _, v := range []any{"0", "false", new(time.Time), new([]int)} {
+	for _, v := range []any{new(time.Time), new([]int)} {
 		if err := value.UnmarshalStrict(must(value.Marshal(withGone(v, ""))), new(plainReader)); err == nil {
 			t.Errorf("%#v is ignored", v)
 		}
