@@ -47,6 +47,8 @@ func (e Endpoint) WithPrefetch(on bool) Endpoint {
 // AtLeastOnce returns the same endpoint, whose runs are safe to repeat. They are retried after an error, after the stop
 // of their node, and about a minute after a crash, and they wait for a deploy. It is short for [Endpoint.WithDefaults] with
 // only [RunOptions.AtLeastOnce]. Other defaults override its values, in any order. Calls are never repeated.
+//
+// The endpoint of an entity cannot have it, and the entity fails to start with [ErrMisuse]. Set it for each run there.
 func (e Endpoint) AtLeastOnce() Endpoint {
 	return e.WithDefaults(RunOptions{AtLeastOnce: true})
 }
@@ -71,6 +73,7 @@ func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 		plain, err := o.plain()
 		p.Defaults = plain.Over(&p.Defaults)
 		if o.AtLeastOnce {
+			p.IsAtLeastOnce = true
 			p.Defaults.SetAtLeastOnce("")
 		}
 		return cmp.Or(o.checkOnly("WithDefaults", "AtLeastOnce", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter"), err)

@@ -23,7 +23,7 @@ func ExampleShareLimit() {
 	defer node.Close()
 
 	jobs, err := node.Spawn(ctx, "jobs", cluster.ShareLimit(10,
-		Mail.Serve(mail).WithRetries(5),
+		Mail.Serve(mail).AtLeastOnce(),
 		Resize.Serve(resize),
 	)...)
 	if err != nil {

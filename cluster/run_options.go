@@ -17,7 +17,8 @@ import (
 type RunOptions struct {
 	// AtLeastOnce says that the job is safe to repeat. The run is then retried after an error, after the stop of its node,
 	// and about a minute after a crash, and it waits for a deploy. It stands for Retries 25, RetryOn "error,drained,lost",
-	// RequeueOnDrain, LostAfter 45 seconds and DeployWait one hour. Each of these fields overrides its value.
+	// RequeueOnDrain, LostAfter 45 seconds and DeployWait one hour. Each of these fields that is not zero overrides its
+	// value, so RequeueOnDrain stays on.
 	//
 	// The run has these values whatever its endpoint declares. [Endpoint.AtLeastOnce] sets it for all runs.
 	AtLeastOnce bool

@@ -129,6 +129,17 @@ func TestReminder_atLeastOnceOutlastsACrash(t *testing.T) {
 	})
 }
 
+func TestReminder_cannotGetAtLeastOnceFromItsEndpoint(t *testing.T) {
+	withCarts(t, func(s *cartShop) {
+		s.kind.Serve = func(ctx context.Context, n *cluster.Nursery) ([]cluster.Endpoint, error) {
+			endpoints, err := s.serve(ctx, n)
+			return []cluster.Endpoint{endpoints[0].AtLeastOnce()}, err
+		}
+		s.host("a")
+		s.fails(s.remind("a", 0, cluster.RunOptions{}), "set AtLeastOnce in their RunOptions")
+	})
+}
+
 func TestReminder_isCanceledOrPostponed(t *testing.T) {
 	withCarts(t, func(s *cartShop) {
 		s.onStart = func(ctx context.Context) error { return sleep.For(ctx, 5*time.Second) }

@@ -86,18 +86,6 @@ func TestShareLimit_worksWithHundredsOfEndpointsAndSeveralOwners(t *testing.T) {
 	})
 }
 
-func TestShareLimit_countsTheRunsOfAMailbox(t *testing.T) {
-	inShop(t, func(s *shop) {
-		inBox := new(cluster.Mailbox).Serve(grind.Serve(s.work), polish.Serve(s.work))
-		s.spawn(s.back, append(cluster.ShareLimit(1, inBox[0], sand.Serve(s.work)), inBox[1])...)
-		s.wantResult(1, s.queueLater(grind, 5, 0), s.queueLater(sand, 5, 0))
-		s.wantResult(1, s.queueLater(grind, 5, 0), s.queueLater(polish, 5, 0))
-		s.wantWork(4, 1)
-		s.wantResult(1, s.queueLater(sand, 5, 0), s.queueLater(polish, 5, 0))
-		s.wantWork(6, 2)
-	})
-}
-
 func TestShareLimit_prefetchesOnlyForEndpointsThatAsk(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.spawn(s.back, cluster.ShareLimit(1, grind.Serve(s.work).WithPrefetch(true), polish.Serve(s.work))...)
@@ -133,6 +121,8 @@ func TestShareLimit_isRefusedWhereItCannotHold(t *testing.T) {
 			"two shared limits": cluster.ShareLimit(1, cluster.ShareLimit(2, e)...),
 			"both WithLimit":    cluster.ShareLimit(2, e.WithLimit(1)),
 			"only one of them":  {cluster.ShareLimit(2, e)[0].WithLimit(1)},
+			"its mailbox":       cluster.ShareLimit(2, new(cluster.Mailbox).Serve(e)...),
+			"to one run":        new(cluster.Mailbox).Serve(cluster.ShareLimit(2, e)...),
 			`the actor "shop"`:  shared[1:],
 		} {
 			if _, err := s.back.Spawn(s.Context(), "other", bad...); !errors.Is(err, cluster.ErrMisuse) || !strings.Contains(err.Error(), want) {

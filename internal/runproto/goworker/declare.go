@@ -26,6 +26,8 @@ type Policy struct {
 	Defaults runopt.Plain
 	Schedule *Schedule
 	Err      error // The first mistake in it.
+
+	IsAtLeastOnce bool // Defaults has the values of that preset.
 }
 
 // A SharedLimit is one limit for all endpoints whose policies point to it.
