@@ -15,11 +15,6 @@ import (
 // Defaults are options of the queued runs of an endpoint. A run can override each. Empty
 // fields are not set, and texts are as for the flags with these names.
 type Defaults struct {
-	// AtLeastOnce says that the job is safe to repeat. It stands for 25 retries after an error, a drain or a loss, for
-	// RequeueOnDrain, for a DeployWait of an hour, and for a lease of 45 seconds. The other fields and
-	// [Endpoint.WithLostAfter] override these values. The node gets only the values.
-	AtLeastOnce bool `json:"-"`
-
 	Retries    int    `json:"retries,omitempty"`     // how often a failed run is repeated
 	RetryOn    string `json:"retry_on,omitempty"`    // like "error,timeout,drained,lost"
 	RetryDelay string `json:"retry_delay,omitempty"` // the first pause, like "5s"
@@ -36,16 +31,31 @@ type Defaults struct {
 // WithDefaults returns e with defaults for its runs. Under nodes of earlier releases,
 // [Serve] then fails.
 func (e Endpoint) WithDefaults(d Defaults) Endpoint {
-	if d.AtLeastOnce {
-		var preset runopt.Options
-		preset.SetAtLeastOnce("")
-		d.Retries = cmp.Or(d.Retries, *preset.Retries)
-		d.RetryOn = cmp.Or(d.RetryOn, preset.Text("retry-on"))
-		d.DeployWait = cmp.Or(d.DeployWait, preset.Text("deploy-wait"))
-		d.RequeueOnDrain = *preset.RequeueOnDrain
-		e.lostAfter = cmp.Or(e.lostAfter, preset.LostAfter)
-	}
 	e.defaults = d
+	return e
+}
+
+// AtLeastOnce returns e with the defaults for a job that is safe to repeat: 25 retries after an error, a drain or a loss,
+// RequeueOnDrain, a DeployWait of an hour, and a lease of 45 seconds. [Endpoint.WithDefaults] and [Endpoint.WithLostAfter]
+// override these values, in any order.
+func (e Endpoint) AtLeastOnce() Endpoint {
+	e.isAtLeastOnce = true
+	return e
+}
+
+// withPreset returns e with the values for which [Endpoint.AtLeastOnce] stands, if it has that.
+func (e Endpoint) withPreset() Endpoint {
+	if !e.isAtLeastOnce {
+		return e
+	}
+	var preset runopt.Options
+	preset.SetAtLeastOnce("")
+	d := &e.defaults
+	d.Retries = cmp.Or(d.Retries, *preset.Retries)
+	d.RetryOn = cmp.Or(d.RetryOn, preset.Text("retry-on"))
+	d.DeployWait = cmp.Or(d.DeployWait, preset.Text("deploy-wait"))
+	d.RequeueOnDrain = *preset.RequeueOnDrain
+	e.lostAfter = cmp.Or(e.lostAfter, preset.LostAfter)
 	return e
 }
 

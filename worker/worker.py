@@ -3314,19 +3314,29 @@ def lost_after(lease: str) -> Callable[[Handler], Handler]:
 
 def defaults(
     *,
+    at_least_once: bool = False,
     retries: int | None = None,
     retry_on: str | None = None,
     retry_delay: str | None = None,
-    requeue_on_drain: bool = False,
+    requeue_on_drain: bool | None = None,
     prefetch: bool | None = None,
     deploy_wait: str | None = None,
     timeout: str | None = None,
 ) -> Callable[[Handler], Handler]:
-    """Sets options for the queued runs of a handler: `@worker.defaults(retries=3, timeout="10m")`.
+    """Sets options for the queued runs of a handler: `@worker.defaults(at_least_once=True, timeout="10m")`.
 
+    at_least_once says that the job is safe to repeat. It stands for 25 retries after an error, a drain or a loss, for
+    requeue_on_drain, for a deploy_wait of an hour, and for a lease of 45 seconds. Other options override it.
     The texts are as for the flags with these names. A run can override each option but prefetch, which says whether
     the node may take short runs before workers are free.
     """
+    if not isinstance(at_least_once, bool):
+        raise TypeError(f"at_least_once is True or False, unlike {at_least_once!r}")
+    if requeue_on_drain is None:
+        requeue_on_drain = at_least_once
+    if at_least_once:  # internal/runproto/runopt/preset.go has the reasons for these values.
+        retries = 25 if retries is None else retries
+        retry_on, deploy_wait = retry_on or "error,drained,lost", deploy_wait or "1h"
     if retries is not None and type(retries) is not int:
         raise TypeError(f"retries is a whole number, unlike {retries!r}")
     texts = _given_texts(retry_on=retry_on, retry_delay=retry_delay, deploy_wait=deploy_wait, timeout=timeout)
@@ -3338,7 +3348,15 @@ def defaults(
         if not isinstance(prefetch, bool):
             raise TypeError(f"prefetch is True or False, unlike {prefetch!r}")
         texts["prefetch"] = prefetch
-    return _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
+    mark = _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
+    if not at_least_once:
+        return mark
+
+    def mark_with_lease(handler: Handler) -> Handler:
+        setattr(handler, "_tandem_lost_after", getattr(handler, "_tandem_lost_after", None) or "45s")
+        return mark(handler)
+
+    return mark_with_lease
 
 
 def schedule(

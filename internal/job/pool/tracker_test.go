@@ -82,13 +82,18 @@ serve({ work: defaults({ retries: 3, requeueOnDrain: true, prefetch: false, retr
 
 // eachBackgroundWorker runs test with the same worker in each language.
 func eachBackgroundWorker(t *testing.T, test func(*testing.T, Config)) {
+	eachWorker(t, "background", backgroundPython, backgroundNodeJS, test)
+}
+
+// eachWorker runs test with the Go worker of that name, and with the two sources.
+func eachWorker(t *testing.T, inGo, inPython, inNodeJS string, test func(*testing.T, Config)) {
 	for name, c := range map[string]struct {
 		config func(*testing.T) Config
 		source string
 	}{
-		"go":     {config: func(*testing.T) Config { return Config{Workers: 1}.as("background") }},
-		"python": {python, backgroundPython},
-		"nodejs": {nodeJS, backgroundNodeJS},
+		"go":     {config: func(*testing.T) Config { return Config{Workers: 1}.as(inGo) }},
+		"python": {python, inPython},
+		"nodejs": {nodeJS, inNodeJS},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -181,8 +186,8 @@ func (s *fixture) checkSnooze(to *cluster.Portal) {
 // servePreset is a worker whose endpoint safe has the preset, and whose endpoint own overrides most of it.
 func servePreset() {
 	idle := func(context.Context, any) (any, error) { return nil, nil }
-	safe := worker.Func("safe", idle).WithDefaults(worker.Defaults{AtLeastOnce: true})
-	own := worker.Func("own", idle).WithLostAfter(time.Hour).WithDefaults(worker.Defaults{AtLeastOnce: true, Retries: 2, RetryOn: "lost", DeployWait: "5s"})
+	safe := worker.Func("safe", idle).AtLeastOnce()
+	own := worker.Func("own", idle).WithLostAfter(time.Hour).AtLeastOnce().WithDefaults(worker.Defaults{Retries: 2, RetryOn: "lost", DeployWait: "5s"})
 	if err := worker.Serve(safe, own); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
@@ -196,9 +201,22 @@ serve({
 });
 `
 
+const presetPython = `
+import worker
+
+@worker.defaults(at_least_once=True)
+def safe(job): pass
+
+@worker.defaults(at_least_once=True, retries=2, retry_on="lost", deploy_wait="5s")
+@worker.lost_after("1h")
+def own(job): pass
+
+worker.serve(safe, own)
+`
+
 func TestRunPolicy_hasThePresetThatAWorkerDeclares(t *testing.T) {
 	t.Parallel()
-	check := func(t *testing.T, cfg Config) {
+	eachWorker(t, "preset", presetPython, presetNodeJS, func(t *testing.T, cfg Config) {
 		s := open(t, cfg)
 		for name, want := range map[string]runopt.Options{
 			"safe": {},
@@ -209,18 +227,6 @@ func TestRunPolicy_hasThePresetThatAWorkerDeclares(t *testing.T) {
 				t.Errorf("%s has %+v", name, got)
 			}
 		}
-	}
-	t.Run("go", func(t *testing.T) {
-		t.Parallel()
-		check(t, Config{Workers: 1}.as("preset"))
-	})
-	t.Run("nodejs", func(t *testing.T) {
-		t.Parallel()
-		cfg := nodeJS(t)
-		if err := os.WriteFile(filepath.Join(cfg.Dir, cfg.Command[len(cfg.Command)-1]), []byte(presetNodeJS), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		check(t, cfg)
 	})
 }
 
