@@ -28,6 +28,8 @@ import { actorRequest, type InstanceOptions, type LogOptions, openWork, type Tar
 export interface CallOptions extends WorkOptions, InstanceOptions, LogOptions, QueueOptions {
   /** A repeated call with this key gets the first answer, if it reaches the same gateway. */
   key?: string;
+  /** With `atLeastOnce`: the lease of the queued call, as for a run. */
+  lostAfter?: number | "never";
 }
 
 export interface StreamOptions extends WorkOptions, InstanceOptions, LogOptions {
@@ -112,6 +114,7 @@ export class Client {
     arg?: unknown,
     options: StreamOptions = {},
   ): Promise<Job<Value, Result>> {
+    refusePreset(options, "a stream is not queued, so it cannot have atLeastOnce; use start and attach");
     return openWork(this.#gateway(options), actorRequest(target, arg), this.#parent(), options);
   }
 
@@ -180,6 +183,7 @@ export class Client {
     options: MapCallOptions = {},
   ): AsyncGenerator<Result | Error, void> {
     const { timeout, onBehalfOf } = options;
+    refusePreset(options, "map takes no atLeastOnce; give it a function that passes the option to call");
     if (typeof work === "function") {
       if (onBehalfOf !== undefined) throw new TypeError("onBehalfOf is for an endpoint; a function passes it to its calls");
       return map(work, inputs, options);
@@ -307,6 +311,11 @@ export class Client {
   async removeSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
     return schedules.remove(this.#gateway(options), name, options);
   }
+}
+
+/** Keeps plain JavaScript from relying on retries that it would not get. */
+function refusePreset(options: object, message: string): void {
+  if ((options as QueueOptions).atLeastOnce) throw new TypeError(message);
 }
 
 async function call<Result>(

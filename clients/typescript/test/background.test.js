@@ -33,6 +33,8 @@ test("atLeastOnce gives a call its lease, and leaves out the wait that an entity
   const sent = requests.map(({ url, headers }) => [/lost_after=/.test(url), headers["x-tandem-retries"], "x-tandem-deploy-wait" in headers]);
   assert.deepEqual(sent, [[true, "25", true], [true, "25", false]]);
   await assert.rejects(client.start("a/b", null, { atLeastOnce: "yes" }), TypeError);
+  await assert.rejects(client.stream("a/b", null, { atLeastOnce: true }), TypeError);
+  assert.throws(() => client.map("a/b", [1], { atLeastOnce: true }), TypeError);
 });
 
 test("an option that would get lost is refused", async (t) => {

@@ -80,7 +80,7 @@ https://github.com/tandem-actors/tandem/blob/main/docs/first-job.md`,
   tandem exec go --send . --fetch cover.out -- test -coverprofile cover.out ./...
   tandem exec -d countdown -- 3600
   tandem exec deploy --group staging --replace -- v1.4.2
-  tandem exec -d ocr --retries 3 --delay 5m --unique doc-42 -- 42
+  tandem exec -d ocr --at-least-once --delay 5m --unique doc-42 -- 42
   tandem exec -d notify --after-tree 3f2a91c4 --after-any -- 42
   find /data -name '*.log' | tandem exec gzip --each - --send {} --fetch {}.gz -- -9 {}
   tandem exec convert --each photos.csv --csv --header -- {file} -resize {width} {file.}.png
@@ -139,6 +139,13 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 	case e.job.Timeout < 0:
 		return cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--timeout %v: negative", e.job.Timeout)
 	}
+	e.job.Actor = args[0]
+	if i := strings.LastIndexByte(args[0], '/'); i >= 0 {
+		e.job.Actor, e.job.Endpoint = args[0][:i], args[0][i+1:]
+		if e.job.Endpoint == "" {
+			return cli.Errorf(cli.Usage, "give ACTOR/ENDPOINT, or leave out the slash", "%q: no endpoint after the slash", args[0])
+		}
+	}
 	if err := e.parseRun(cmd); err != nil {
 		return err
 	}
@@ -147,13 +154,6 @@ func (e *execution) parse(cmd *cobra.Command, args []string) error {
 	}
 	if err := e.parseFiles(); err != nil {
 		return err
-	}
-	e.job.Actor = args[0]
-	if i := strings.LastIndexByte(args[0], '/'); i >= 0 {
-		e.job.Actor, e.job.Endpoint = args[0][:i], args[0][i+1:]
-		if e.job.Endpoint == "" {
-			return cli.Errorf(cli.Usage, "give ACTOR/ENDPOINT, or leave out the slash", "%q: no endpoint after the slash", args[0])
-		}
 	}
 	if err := errors.Join(usererr.CheckNames("--as", e.Name, e.Realm), usererr.CheckNames("ACTOR", e.job.Actor, e.Realm)); err != nil {
 		return err

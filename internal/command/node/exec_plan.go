@@ -91,7 +91,7 @@ func (e *execution) addPlanFlags(cmd *cobra.Command) {
 	f.StringArrayVar(&p.after, "after", nil, "begin when the run or batch with this `ID` has succeeded; any other end cancels the run; repeat it for several runs (default: none)")
 	f.StringArrayVar(&p.afterTree, "after-tree", nil, "as --after, but also wait for all descendants of the run with this `ID` (default: none)")
 	f.BoolVar(&e.job.AfterAny, "after-any", false, "with --after or --after-tree, begin after any end; a program reads it in $TANDEM_AFTER_STATE")
-	f.StringVar(&e.job.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended, use that run and queue nothing (default: none)")
+	f.StringVar(&e.job.Unique, "unique", "", "if one of your runs with this `TEXT` has not ended and is not canceled, use that run and queue nothing (default: none)")
 	f.String("unique-while", "", "the `STATE` in which --unique uses a run: open, or waiting, so that one more follows a run that works (default: open)")
 	f.StringVar(&p.id, "id", "", "give the run this `UUID`; the same command then gets the same run (default: a new one)")
 }

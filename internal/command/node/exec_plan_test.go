@@ -5,9 +5,12 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -121,5 +124,19 @@ func TestProgressLine_keepsTheTextOfAJobOnOneLine(t *testing.T) {
 	p.showText("\x1b\n" + strings.Repeat("語", 80))
 	if got, want := screen.String(), clearLine+"\ufffd "+strings.Repeat("語", 38); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestExec_givesThePresetNoDeployWaitForAnEntity(t *testing.T) {
+	t.Parallel()
+	for target, wantsWait := range map[string]bool{"shop/mail": true, "entity:cart:7/expire": false} {
+		var e execution
+		cmd := execCommand()
+		e.connection = addConnection(new(cobra.Command))
+		e.Name = "ann"
+		err := errors.Join(cmd.ParseFlags([]string{"--at-least-once"}), e.parse(cmd, []string{target}))
+		if err != nil || e.job.RetryOn == 0 || (e.job.DeployWait > 0) != wantsWait {
+			t.Errorf("%s gets %+v, %v", target, e.job.Options, err)
+		}
 	}
 }
