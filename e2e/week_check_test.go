@@ -22,15 +22,16 @@ type weekAttempt struct {
 
 // A weekLedger is what the ledger shows.
 type weekLedger struct {
-	faults   []string
-	done     map[string]bool // By run.
-	attempts int
-	repeats  map[string]int // By cause.
-	ticks    map[string]int // By the lock of a schedule: how many have begun since the last event of a process.
+	faults    []string
+	done      map[string]bool // By run.
+	attempts  int
+	repeats   map[string]int  // By cause.
+	openTicks map[string]bool // The runs of schedules that have begun, and are not done.
+	ticks     map[string]int  // By the lock of a schedule: how many have begun since the last event of a process.
 }
 
 func readWeekLedger(text string) weekLedger {
-	l := weekLedger{done: make(map[string]bool), repeats: make(map[string]int), ticks: make(map[string]int)}
+	l := weekLedger{done: make(map[string]bool), repeats: make(map[string]int), ticks: make(map[string]int), openTicks: make(map[string]bool)}
 	latest, stopped, fate := make(map[string]*weekAttempt), make(map[string]bool), make(map[string]string)
 	for line := range strings.Lines(text) {
 		var event, process, run, detail string
@@ -47,9 +48,15 @@ func readWeekLedger(text string) weekLedger {
 			}
 			latest[run] = &weekAttempt{process: process}
 			l.attempts++
-			l.ticks[detail]++
+			if strings.HasSuffix(detail, "-tick") {
+				l.ticks[detail]++
+				l.openTicks[run] = true
+			}
 		case "end":
-			l.done[run] = l.done[run] || detail == "done"
+			if detail == "done" {
+				l.done[run] = true
+				delete(l.openTicks, run)
+			}
 			if a := latest[run]; a != nil && a.process == process {
 				a.outcome, a.isDrained = detail, detail == "canceled" && fate[process] == "stop"
 			}
@@ -90,9 +97,9 @@ func (w *week) checkWeek() {
 	all := func(*weekJob) bool { return true }
 	w.load.awaitEnds(all)
 	var ledger weekLedger
-	w.await("both schedules tick", func() bool {
+	w.await("both schedules tick, and all their runs are done", func() bool {
 		ledger = w.readLedger()
-		return ledger.ticks["go-tick"] > 0 && ledger.ticks["python-tick"] > 0
+		return ledger.ticks["go-tick"] > 0 && ledger.ticks["python-tick"] > 0 && len(ledger.openTicks) == 0
 	})
 	ends := make(map[string]int)
 	for _, j := range w.load.selected(all) {
@@ -105,9 +112,6 @@ func (w *week) checkWeek() {
 	}
 	for _, fault := range ledger.faults {
 		w.Error(fault)
-	}
-	if min(ends[weekCopy+" ok"], ends[weekWeb+" ok"]) == 0 {
-		w.Error("an application has done no work")
 	}
 	w.Logf("jobs: %v; attempts: %d; repeats: %v; failed requests: %v", ends, ledger.attempts, ledger.repeats, w.load.refused)
 }

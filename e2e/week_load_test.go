@@ -231,6 +231,13 @@ func (l *weekLoad) use(wanted, served weekVersion) {
 	})
 }
 
+// awaitAccepted returns when each application has accepted another job.
+func (l *weekLoad) awaitAccepted() {
+	for _, site := range []string{weekCopy, weekWeb} {
+		l.site.await(site+" accepts a job", func() bool { return l.queue(site, weekRequest{Function: "mail"}) != nil })
+	}
+}
+
 // withoutCharges returns when all charges have ended. No more are queued until resume is called.
 func (l *weekLoad) withoutCharges() (resume func()) {
 	set := func(hasNone bool) {
@@ -298,6 +305,9 @@ func (l *weekLoad) ask(site, path string, asked weekRequest) (answer weekStatus,
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
+	if response.StatusCode == http.StatusInternalServerError {
+		l.site.Errorf("%s has refused to %s %+v: %s", site, path, asked, text)
+	}
 	if err != nil || response.StatusCode != http.StatusOK {
 		return answer, errors.Join(err, errors.New(string(text)))
 	}

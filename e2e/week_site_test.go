@@ -55,11 +55,11 @@ type weekProcess struct {
 // A weekSite is the cluster and its applications.
 type weekSite struct {
 	*testing.T
-	dir      string
-	version  weekVersion    // That of the last deploy which has ended.
-	database *pgtest.Server // Nil with the built-in store.
-	env      []string       // Of all servers.
-	starts   int
+	dir, python string
+	version     weekVersion    // That of the last deploy which has ended.
+	database    *pgtest.Server // Nil with the built-in store.
+	env         []string       // Of all servers.
+	starts      int
 
 	url, joinToken string
 
@@ -67,8 +67,8 @@ type weekSite struct {
 	processes []*weekProcess // Those that are ready. Like a load balancer, the load sends its requests to these.
 }
 
-func startWeekSite(t *testing.T, store string, isEmbedded bool) *weekSite {
-	s := &weekSite{T: t, dir: t.TempDir()}
+func startWeekSite(t *testing.T, python, store string, isEmbedded bool) *weekSite {
+	s := &weekSite{T: t, dir: t.TempDir(), python: python}
 	s.check(os.Mkdir(filepath.Join(s.dir, "locks"), 0o700))
 	s.check(os.WriteFile(filepath.Join(s.dir, "ledger"), nil, 0o600))
 	if store == "postgres" {
@@ -157,10 +157,10 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 			env = append(env, "WEEK_FUNCTION=1")
 		}
 	case weekMachine:
-		cmd = exec.Command(filepath.Join(bin, "tandem"), "join", s.url, "--name", p.name, "--app", "shop:app")
+		cmd = exec.Command(filepath.Join(bin, "tandem"), "join", s.url, "--name", p.name, "--app", "shop:app", "--python", s.python)
 		env = append(env, "TANDEM_JOIN_TOKEN="+s.joinToken)
 	case weekWeb:
-		cmd = exec.Command("python3", "shop.py")
+		cmd = exec.Command(s.python, "shop.py")
 	}
 	source, err := filepath.Abs("../clients/python/src")
 	s.check(err)

@@ -3,10 +3,13 @@
 package e2e_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -84,10 +87,12 @@ type week struct {
 // newWeek starts a site. With an odd seed, three copies of the Go application embed its servers. Otherwise it has one
 // server of its own.
 func newWeek(t *testing.T, seed uint64, store string) *week {
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip(err)
+	pythons := filepath.SplitList(cmp.Or(os.Getenv("TANDEM_TEST_PYTHON"), "python3"))
+	python := pythons[len(pythons)-1]
+	if err := exec.CommandContext(soon(t), python, "-c", "from pydantic import TypeAdapter").Run(); err != nil {
+		t.Skipf("needs Python with pydantic 2: %s: %v", python, err)
 	}
-	w := &week{rand: rand.New(rand.NewPCG(seed, 7)), weekSite: startWeekSite(t, store, seed%2 == 1)}
+	w := &week{rand: rand.New(rand.NewPCG(seed, 7)), weekSite: startWeekSite(t, python, store, seed%2 == 1)}
 	w.load = startWeekLoad(w.weekSite, seed)
 	return w
 }
@@ -97,6 +102,7 @@ func (w *week) live(events ...weekEvent) {
 		time.Sleep(w.between(time.Second, 2*time.Second))
 		w.Logf("%s %s", time.Now().Format("15:04:05.000"), e.name)
 		e.happen(w)
+		w.load.awaitAccepted()
 	}
 	w.load.finish()
 	w.checkWeek()

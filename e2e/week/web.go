@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -46,7 +47,7 @@ func (s site[O]) routes() http.Handler {
 				answer, err = handle(ctx, asked)
 			}
 			if err != nil {
-				http.Error(w, err.Error(), http.StatusServiceUnavailable)
+				http.Error(w, err.Error(), statusOf(err))
 				return
 			}
 			_ = json.NewEncoder(w).Encode(answer) // If this fails, the trial sees no answer.
@@ -55,7 +56,22 @@ func (s site[O]) routes() http.Handler {
 	return mux
 }
 
+var errNoPage = errors.New("this version has no such page")
+
+// statusOf returns 500 for an error that neither an outage nor the version explains.
+func statusOf(err error) int {
+	for _, passing := range []error{errNoPage, cluster.ErrUnreachable, context.DeadlineExceeded} {
+		if errors.Is(err, passing) {
+			return http.StatusServiceUnavailable
+		}
+	}
+	return http.StatusInternalServerError
+}
+
 func (s site[O]) queue(ctx context.Context, r request) (status, error) {
+	if r.Function == "gift" && os.Getenv("WEEK_FUNCTION") == "" {
+		return status{}, errNoPage
+	}
 	var o O
 	if err := json.Unmarshal(r.Order, &o); err != nil { // A version without coupons drops them here.
 		return status{}, err

@@ -116,8 +116,10 @@ class Site(BaseHTTPRequestHandler):
         asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         try:
             code, answer = 200, json.dumps({"/queue": queue, "/status": status, "/stop": stop}[self.path](asked))
-        except (tandem.Error, KeyError) as error:
-            code, answer = 503, repr(error)
+        except (tandem.Unavailable, tandem.ConnectionLost, tandem.Timeout, KeyError) as error:
+            code, answer = 503, repr(error)  # An outage or the version explains it.
+        except Exception as error:
+            code, answer = 500, repr(error)
         self.send_response(code)
         self.end_headers()
         self.wfile.write(answer.encode())
