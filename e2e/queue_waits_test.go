@@ -84,7 +84,7 @@ func TestQueue_saysAtEachEntranceWhyARunWaits(t *testing.T) {
 		}
 	}
 	for _, command := range []string{"ps", "runs"} {
-		says("queued (no machine has the pool absent)", func() string { return output(command, "--join", r.NATS) })
-		says("queued (no machine has the pool absent)", func() string { return output(command, "--gateway", gateway) })
+		says("queued (no machine has the pool absent", func() string { return output(command, "--join", r.NATS) })
+		says("queued (no machine has the pool absent", func() string { return output(command, "--gateway", gateway) })
 	}
 }

@@ -292,6 +292,7 @@ type Waiter struct {
 	Wanted   string        `cbor:"4,keyasint"` // Its endpoint, and what else it needs of a node.
 
 	DeployUntil time.Time `cbor:"60,keyasint,omitzero"` // Zero unless it waits for a deploy.
+	Until       time.Time `cbor:"61,keyasint,omitzero"` // When it ends if it has not begun, or zero.
 }
 
 // A Return says that a node has not begun a run, and never will with this assignment.

@@ -2,9 +2,11 @@ package dispatch
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,9 +29,17 @@ import (
 // codeKey returns the text for c in [order.Needs].
 func codeKey(c queue.Code) string {
 	if c.Actor == (identity.UUID{}) {
-		return fmt.Sprintf("[%x]", c.Hash)
+		return "[" + hex.EncodeToString([]byte(c.Hash)) + "]"
 	}
-	return fmt.Sprintf("[%x %d]", c.Actor[:], c.Reloads)
+	return "[" + hex.EncodeToString(c.Actor[:]) + " " + strconv.Itoa(c.Reloads) + "]"
+}
+
+// withoutHash returns a value that is equal for the codes with the same [codeKey]. A hash remains if it is all that c has.
+func withoutHash(c queue.Code) queue.Code {
+	if c.Actor != (identity.UUID{}) {
+		c.Hash = ""
+	}
+	return c
 }
 
 // isMismatched reports whether the code c is among mismatched, which is that field of [order.Needs].
@@ -37,7 +47,7 @@ func isMismatched(mismatched string, c queue.Code) bool {
 	if mismatched == "" {
 		return false
 	}
-	return strings.Contains(mismatched, codeKey(c)) || strings.Contains(mismatched, codeKey(queue.Code{Hash: c.Hash}))
+	return strings.Contains(mismatched, codeKey(queue.Code{Hash: c.Hash})) || strings.Contains(mismatched, codeKey(c))
 }
 
 // deployNeeds returns the fields Mismatched and Deploy of the needs of a waiting run.
@@ -89,14 +99,13 @@ func isLateMismatch(r queue.Return) bool { return r.Mismatch != nil && r.Mismatc
 func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
 	s.pools.invalidateActors() // An actor with other code may just have started.
 	name := subqueueOf(&e.Record.Run).Actor
-	isHad := make(map[string]bool) // By the keys of actors and hashes. What the run says about other code is dropped.
-	for _, c := range s.offers.codes.goneOf(name) {
-		isHad[codeKey(c.code)], isHad[codeKey(versionOf(c.code))] = true, true
-	}
-	isOther := make(map[identity.UUID]bool)
-	for _, a := range s.pools.actorsOf(name) {
-		isOther[a.UUID] = a.UUID != m.Code.Actor
-		isHad[codeKey(versionOf(s.offers.codeOf(a.UUID)))] = true
+	isHad := func(c queue.Code) bool { // What the run says about other code is dropped.
+		key := withoutHash(c)
+		isGone := func(g *actorCode) bool { return withoutHash(g.code) == key || versionOf(g.code) == key }
+		isLive := func(a identity.ActorID) bool {
+			return a.UUID == c.Actor && a.UUID != m.Code.Actor || versionOf(s.offers.codeOf(a.UUID)) == key
+		}
+		return slices.ContainsFunc(s.pools.actorsOf(name), isLive) || slices.ContainsFunc(s.offers.codes.goneOf(name), isGone)
 	}
 	d, added := &e.Waiting.Deploy, m.Code
 	d.Mismatched = slices.DeleteFunc(slices.Clone(d.Mismatched), func(c queue.Code) bool {
@@ -104,10 +113,10 @@ func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
 		case c.Hash != "" && c.Hash == m.Code.Hash && c.Actor != m.Code.Actor:
 			added = queue.Code{Hash: c.Hash}
 			return true
-		case codeKey(c) == codeKey(m.Code):
+		case withoutHash(c) == withoutHash(m.Code):
 			return true
 		}
-		return !isHad[codeKey(c)] && !isOther[c.Actor]
+		return !isHad(c)
 	})
 	d.Mismatched, d.Reason = append(d.Mismatched, added), fmt.Sprintf("%.*s", queue.MaxMismatchReason, m.Reason)
 	s.round.beginDeployWait(e.Waiting, m.Wait)
@@ -222,7 +231,14 @@ func (ot *offerTable) hasMismatched(actor identity.UUID, needs order.Needs) bool
 
 // awaitsOtherCode reports whether the runs of n must not get their last try yet: their deploy wait lasts, an actor
 // may still take them, however busy it is, or other code may return.
+//
+// Each actor asks this again and again, and an answer takes a look at all actors. So a yes holds until the actors are next
+// refreshed. A no is never kept, because it lets a run fail.
 func (ot *offerTable) awaitsOtherCode(n need, needs order.Needs) bool {
+	ot.codes.update()
+	if needs.Deploy == order.Waits || ot.codes.isAwaited[n] {
+		return true
+	}
 	mayTake := func(a identity.ActorID) bool {
 		if ot.full[recipient{n.Subqueue, a.UUID}].isCordoned() {
 			return false
@@ -232,7 +248,8 @@ func (ot *offerTable) awaitsOtherCode(n need, needs order.Needs) bool {
 		}
 		return !ot.hasRefused(a.UUID, n)
 	}
-	return needs.Deploy == order.Waits || slices.ContainsFunc(ot.pools.actorsOf(n.Actor), mayTake) || !ot.otherCodeUntil(n).IsZero()
+	ot.codes.isAwaited[n] = slices.ContainsFunc(ot.pools.actorsOf(n.Actor), mayTake) || !ot.otherCodeUntil(n).IsZero()
+	return ot.codes.isAwaited[n]
 }
 
 func (ot *offerTable) hasRefused(actor identity.UUID, n need) bool {
@@ -244,8 +261,8 @@ func (ot *offerTable) hasRefused(actor identity.UUID, n need) bool {
 func (ot *offerTable) otherCodeUntil(n need) (last time.Time) {
 	_, needs := order.Split(n.endpoint)
 	away := slices.Clone(ot.codes.goneOf(n.Actor))
-	isAnswered := make(map[string]bool) // By the keys of actors and hashes.
-	answer := func(c queue.Code) { isAnswered[codeKey(c)], isAnswered[codeKey(versionOf(c))] = true, true }
+	isAnswered := make(map[queue.Code]bool) // By actors and by hashes.
+	answer := func(c queue.Code) { isAnswered[withoutHash(c)], isAnswered[versionOf(c)] = true, true }
 	for _, a := range ot.pools.actorsOf(n.Actor) {
 		c, full := ot.codeOf(a.UUID), ot.full[recipient{n.Subqueue, a.UUID}]
 		if full.isCordoned() && !ot.hasRefused(a.UUID, n) {
@@ -260,7 +277,7 @@ func (ot *offerTable) otherCodeUntil(n need) (last time.Time) {
 		}
 	}
 	for _, c := range away {
-		if !isAnswered[codeKey(versionOf(c.code))] && !ot.round.hasCome(c.until) && c.until.After(last) {
+		if !isAnswered[versionOf(c.code)] && !ot.round.hasCome(c.until) && c.until.After(last) {
 			last = c.until
 		}
 	}
@@ -292,18 +309,21 @@ func (ot *offerTable) returnBy(n need) time.Time {
 // whyMismatched is also shown to clients who may not read errors. The reason of the run has that of the worker.
 const whyMismatched = "the code there does not fit its arguments, or lacks its task"
 
-// withDeployWait adds to w until when its run waits for a deploy, if no machine takes it. until is the end of its own
-// deploy wait, and returnBy that of the wait for code that is away. w may be nil.
-func withDeployWait(w *journal.Wait, until, returnBy time.Time) *journal.Wait {
+// withEndOfWait adds to w until when run waits, if no machine takes it. returnBy is the end of the wait for code that is
+// away. w may be nil.
+func withEndOfWait(w *journal.Wait, run *queue.Waiter, returnBy time.Time) *journal.Wait {
 	if w == nil || w.Cause != journal.WaitNoPool {
 		return w
 	}
+	until := run.DeployUntil
 	if returnBy.After(until) {
 		until = returnBy
 		w.Text += "; a machine with other code is starting, or may return"
 	}
 	if !until.IsZero() {
 		w.Text = fmt.Sprintf("it waits for a deploy until %s, because %s", until.UTC().Format(time.RFC3339), w.Text)
+	} else if !run.Until.IsZero() {
+		w.Text += "; it waits until " + run.Until.UTC().Format(time.RFC3339) + " at most"
 	}
 	return w
 }

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -31,7 +32,13 @@ type codeTable struct {
 	gone      map[string][]*actorCode // By name.
 	updated   time.Time               // When gone was set.
 	refreshes int                     // That of pools at that time.
+	isAwaited map[need]bool           // Whether these runs were found to wait for other code since then.
+	loads     map[string]loadSeries   // By name.
 }
+
+// A loadSeries has the loads of a name that were declared since it last got a new actor. They share one time limit, so that
+// a machine which restarts again and again does not prolong the wait of a run.
+type loadSeries struct{ first, last time.Time }
 
 // An actorCode is what is known about the code of an actor.
 type actorCode struct {
@@ -46,8 +53,10 @@ type actorCode struct {
 func newCodeTable(rd *round, pools *poolTable) *codeTable {
 	return &codeTable{
 		round: rd, pools: pools, updated: rd.now,
-		all:  make(map[identity.UUID]*actorCode),
-		gone: make(map[string][]*actorCode),
+		all:       make(map[identity.UUID]*actorCode),
+		gone:      make(map[string][]*actorCode),
+		isAwaited: make(map[need]bool),
+		loads:     make(map[string]loadSeries),
 	}
 }
 
@@ -124,7 +133,7 @@ func (ct *codeTable) hasLeft(actor identity.UUID) bool {
 
 // addGone adds code that belongs to no live actor.
 func (ct *codeTable) addGone(c actorCode) {
-	c.until = ct.round.now.Add(keepCode)
+	c.until = cmp.Or(c.until, ct.round.now.Add(keepCode))
 	ct.all[identity.New()] = &c
 	ct.gone[c.name] = append(ct.gone[c.name], &c)
 }
@@ -135,7 +144,11 @@ func (ct *codeTable) noteWant(w *queue.Want) bool {
 		return false
 	}
 	old := ct.of(w.Actor.UUID)
+	if ct.all[w.Actor.UUID] == nil {
+		delete(ct.loads, w.Subqueue.Actor)
+	}
 	if old.isReported && old.code != w.Code() {
+		old.until = time.Time{} // It counts from now.
 		ct.addGone(old)
 	}
 	isNews := old.code != w.Code() || old.isReloading != w.IsReloading
@@ -166,7 +179,9 @@ func (ct *codeTable) noteDeclared(p *queue.Pool) {
 		ct.addGone(c)
 	}
 	if p.Endpoints == nil && p.NoPrograms {
-		ct.addGone(actorCode{name: p.Name, node: p.Node, loadsSince: ct.round.now})
+		first := cmp.Or(ct.loads[p.Name].first, ct.round.now)
+		ct.loads[p.Name] = loadSeries{first, ct.round.now}
+		ct.addGone(actorCode{name: p.Name, node: p.Node, loadsSince: first, until: first.Add(maxLoad)})
 	}
 }
 
@@ -180,6 +195,8 @@ func (ct *codeTable) update() {
 	ct.updated, ct.refreshes = ct.round.now, ct.pools.refreshes
 	isLive := ct.addLive()
 	clear(ct.gone)
+	clear(ct.isAwaited)
+	maps.DeleteFunc(ct.loads, func(_ string, l loadSeries) bool { return ct.round.now.Sub(l.last) > maxLoad })
 	for id, c := range ct.all {
 		switch {
 		case isLive[id]:
@@ -200,6 +217,7 @@ func (ct *codeTable) addLive() map[identity.UUID]bool {
 			isLive[a.UUID] = true
 			if ct.all[a.UUID] == nil {
 				ct.all[a.UUID] = &actorCode{name: name, code: queue.Code{Actor: a.UUID}}
+				delete(ct.loads, name)
 			}
 			ct.all[a.UUID].node = a.Node.Name
 		}
@@ -212,7 +230,9 @@ func (ct *codeTable) age(c *actorCode, elapsed time.Duration) bool {
 	now, actors := ct.round.now, ct.pools.actorsOf(c.name)
 	switch {
 	case !c.loadsSince.IsZero():
-		if now.Sub(c.loadsSince) < maxLoad && ct.pools.hasAnsweringNode(c.node) {
+		if ct.pools.hasAnsweringNode(c.node) {
+			c.until = c.loadsSince.Add(maxLoad)
+		} else if c.until.Sub(now) > keepCode {
 			c.until = now.Add(keepCode)
 		}
 		hasLoaded := slices.ContainsFunc(actors, func(a identity.ActorID) bool { return a.Node.Name == c.node })

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -265,5 +266,69 @@ func TestName_Q10AFirstTickWaitsDuringARollback(t *testing.T) {
 		w.pass(time.Hour)
 		w.lacks(a, time.Minute)
 		w.is(journal.RunQueued, w.schedule().LastRun)
+	})
+}
+
+func TestDeploy_Q28LooksAtAllActorsOnceForEachRefresh(t *testing.T) {
+	inWorld(t, func(w *world) {
+		old := w.joinWith("old", "old")
+		w.leave(w.joinWith("new", "new").ActorID)
+		w.add()
+		w.rejects(old, 0)
+		w.spares(old, time.Second)
+		w.ask(old.wants())
+		for _, c := range w.queueState.offers.codes.goneOf("farm") {
+			c.until = time.Now() // Only a new look can notice that.
+		}
+		if len(w.ask(old.wants()).Assigned) > 0 {
+			w.Fatal("a further request has looked at all code again")
+		}
+		w.lastTries(old)
+	})
+}
+
+func TestDeploy_Q28WaitsOneHourForAMachineThatRestartsForEver(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, looping := w.joinWith("a", "old"), identity.NodeID{Name: "b", UUID: identity.New()}
+		w.cfg.Takers = func() map[identity.NodeID]bool { return map[identity.NodeID]bool{a.Node: true, looping: true} }
+		until := time.Now().Add(maxLoad).UTC().Format(time.RFC3339)
+		w.declare(queue.Pool{Node: "b"})
+		id := w.add()
+		w.rejects(a, 0)
+		for range 6 {
+			w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "until " + until})
+			w.spares(a, maxLoad/6)
+			w.declare(queue.Pool{Node: "b"})
+		}
+		w.lastTries(a)
+
+		// Once an actor has loaded, the next load has its own hour.
+		w.leave(w.joinWith("c", "old").ActorID)
+		w.declare(queue.Pool{Node: "b"})
+		w.add()
+		w.rejects(a, 0)
+		w.spares(a, 2*keepCode)
+	})
+}
+
+func TestWhy_Q21SaysWhenTheWaitForAMissingEndpointEnds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		old := w.join("old", "job")
+		w.leave(w.join("new", "job", "new"))
+		now := time.Now().UTC()
+		plain := w.add(at("new"))
+		ends := map[identity.UUID]time.Time{
+			plain: identity.Born(plain).Add(queue.MaxWait).UTC(),
+			w.add(at("new"), withPlan(queue.Plan{ExpiresAt: now.Add(time.Hour)})): now.Add(time.Hour),
+		}
+		w.actors = slices.DeleteFunc(w.actors, func(a identity.ActorID) bool { return a == old })
+		w.pass(time.Second)
+		for id, end := range ends {
+			w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "it waits until " + end.Format(time.RFC3339)})
+		}
+		w.actors = append(w.actors, old)
+		id := w.add(at("new"))
+		w.lacks(old, 5*time.Second)
+		w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "it lacks new; it waits until"})
 	})
 }

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -41,11 +42,21 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	case o.IsNotDue:
 		return nil, nil
 	}
-	waiter := &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted()}
+	waiter := &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted(), Until: endOfWait(r, o)}
 	if d := e.Waiting.Deploy; d.IsWaiting {
 		waiter.DeployUntil = d.Until
 	}
 	return nil, waiter
+}
+
+// endOfWait returns when the due run r, which is o in the order, ends if it has not begun. It is zero if r waits without a limit.
+func endOfWait(r *journal.Run, o *order.Run) time.Time {
+	expiry := expiryOf(r)
+	limit := identity.Born(cmp.Or(o.Due, o.SortID, o.ID)).Add(queue.MaxWait)
+	if o.WasOnHold || !expiry.IsZero() && expiry.Before(limit) {
+		return expiry.UTC()
+	}
+	return limit.UTC()
 }
 
 // delayOf returns the explanation for users that the run r, or its retry, is delayed.
@@ -109,7 +120,7 @@ func decideWait(run *queue.Waiter, o order.Obstacles, s supply) *journal.Wait {
 	case o.Group != "":
 		return nil
 	}
-	return withDeployWait(s.wait(run.Subqueue.Actor), run.DeployUntil, s.returnBy)
+	return withEndOfWait(s.wait(run.Subqueue.Actor), run, s.returnBy)
 }
 
 // wait explains why a run that needs only a worker of pool does not get one. It returns nil rather than guess: a
