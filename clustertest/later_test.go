@@ -115,43 +115,30 @@ func TestQueue_aUniqueJobQueuesItsFollower(t *testing.T) {
 	})
 }
 
-func TestQueue_aCanceledUniqueRunSwallowsNoWork(t *testing.T) {
+func TestQueue_aUniqueHandlerThatIgnoresItsCancelHoldsUpNobody(t *testing.T) {
 	t.Parallel()
-	// The next run waits for a handler that ignores its cancel, but only until the timeout.
-	for timeout, wantGone := range map[time.Duration]bool{time.Hour: true, 15 * time.Second: false} {
-		clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
-			ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
-			defer stop()
-			once := cluster.RunOptions{Unique: "index", Timeout: timeout}
-			begun, canceled := make(chan struct{}), make(chan struct{})
-			gone := make(chan struct{})
-			var isGone atomic.Bool
-			bed := must.Get(c.Node("a").Spawn(t.Context(), "bed", rest.Serve(func(ctx context.Context, n int) (int, error) {
-				if n == 0 {
-					defer close(gone)
-					defer isGone.Store(true)
-					close(begun)
-					<-ctx.Done()
-					close(canceled)
-					time.Sleep(time.Minute)
-				} else if isGone.Load() != wantGone {
-					t.Errorf("with the timeout %v, the first handler is gone: %t", timeout, !wantGone)
-				}
-				return n, ctx.Err()
-			})))
-			old := must.Get(rest.Queue(ctx, bed, 0, once))
-			<-begun
-			time.Sleep(5 * time.Second) // Everybody knows that it has begun.
-			ended := make(chan error, 1)
-			go func() { ended <- old.Cancel(ctx, nil) }()
-			<-canceled
-			if got, err := must.Get(rest.Queue(ctx, bed, 1, once)).Wait(ctx); got != 1 || err != nil {
-				t.Errorf("the request after the cancel gets %d, %v", got, err)
+	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		once := cluster.RunOptions{Unique: "index"}
+		begun, released := make(chan struct{}), make(chan struct{})
+		defer close(released)
+		bed := must.Get(c.Node("a").Spawn(t.Context(), "bed", rest.Serve(func(ctx context.Context, n int) (int, error) {
+			if n == 0 {
+				close(begun)
+				<-released
 			}
-			if err := <-ended; err != nil {
-				t.Errorf("the cancel fails: %v", err)
-			}
-			<-gone
-		})
-	}
+			return n, ctx.Err()
+		})))
+		old := must.Get(rest.Queue(ctx, bed, 0, once))
+		<-begun
+		time.Sleep(5 * time.Second) // Everybody knows that it has begun.
+		since := time.Now()
+		if err := old.Cancel(ctx, nil); err != nil || time.Since(since) > 5*time.Second {
+			t.Errorf("the cancel returns %v after %v", err, time.Since(since))
+		}
+		if got, err := must.Get(rest.Queue(ctx, bed, 1, once)).Wait(ctx); got != 1 || err != nil {
+			t.Errorf("the request after the cancel gets %d, %v", got, err)
+		}
+	})
 }

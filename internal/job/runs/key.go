@@ -197,11 +197,11 @@ func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journ
 
 // Share is called when a start finds that a run with its idempotency key exists already. It adds that run to the
 // descendants of the calling job and its ancestors, so that a wait for their descendants includes the run, and to the
-// batch of the start. Nothing is needed if these have the run already. After an error, the start must be repeated, or
-// such a wait could succeed without run.
+// batch of the start if the run is open. Nothing is needed if these have the run already. After an error, the start must
+// be repeated, or such a wait could succeed without run.
 func (s Starter) Share(ctx context.Context, run *journal.Run, spec *job.Spec) error {
 	callers, batch := spec.Ancestors.With(spec.Parent), spec.Batch
-	if batch == run.Batch || callers.Has(run.ID) {
+	if batch == run.Batch || run.IsOver() || callers.Has(run.ID) {
 		batch = identity.UUID{}
 	}
 	isInTree := spec.Parent == identity.UUID{} || spec.Parent == run.Parent
@@ -209,7 +209,7 @@ func (s Starter) Share(ctx context.Context, run *journal.Run, spec *job.Spec) er
 		return nil
 	}
 	err := s.queueClient().Share(ctx, run, callers, batch)
-	if err == nil {
+	if err == nil || isInTree && errors.Is(err, queue.ErrNoQueue) { // Without a queue, no step waits for a batch.
 		return nil
 	}
 	return job.Refuse(job.CodeNoDispatcher, fmt.Errorf("add run %s to the tree or the batch that has asked for it: %w", journal.Short(run.ID), err))

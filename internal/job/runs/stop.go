@@ -274,9 +274,6 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 		if !c.isEnding(ctx, o, now) {
 			return s, c.cancelLater(ctx, "run "+journal.Short(run.ID), request.forRegistrars(), now.Node)
 		}
-		if err := c.confirmUniqueCancel(ctx, &now, request); err != nil {
-			return s, err
-		}
 		s.IsEnding = true
 	} else if err != nil {
 		return s, err
@@ -291,21 +288,6 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 
 // confirmTimeout is how long the node of a run gets to confirm a cancel, after the wait for its end has timed out.
 const confirmTimeout = time.Second
-
-// confirmUniqueCancel returns an error unless the queue has the cancel of run, or run is not unique. The first try was
-// brief, and a caller who is told that run is canceled may ask for its text at once.
-func (c Client) confirmUniqueCancel(ctx context.Context, run *journal.Run, request Cancellation) error {
-	if run.Unique == "" {
-		return nil
-	}
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), confirmTimeout)
-	defer stop()
-	if _, err := c.sendQueueCancel(ctx, request.forRegistrars()); err != nil {
-		const text = "run %s is ending, but a request with its unique text may still get it, because the registrars have not confirmed its cancel; cancel again later"
-		return &refusalError{fmt.Sprintf(text, journal.Short(run.ID)), cluster.ErrUnreachable}
-	}
-	return nil
-}
 
 // isEnding reports whether the work of run is known to be canceled, after the wait for its end timed out. The run's
 // node answers a cancel only when the work has ended, so the timeout proves nothing. isEnding therefore cancels the

@@ -110,7 +110,6 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	}
 	a := m.work(r, p, spec)
 	stop()
-	m.awaitCanceledHandler(r, s, &a, timeoutOf(spec))
 	// The end of the call may have overtaken the last report. The wait also ends with the link to the actor's node.
 	s.close()
 	_ = s.await(m.left, func(now goworker.Report) bool { return now.HasEnded }) // Without an end, there are no facts.
@@ -132,20 +131,6 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 		}
 	}
 	return a
-}
-
-// awaitCanceledHandler waits for the return of the handler in s, if that has outlasted the cancel of the unique run r. A new
-// run with that text may be waiting for the end of r. Nothing can kill the handler, so the timeout of r ends the wait.
-func (m *Manager) awaitCanceledHandler(r *run, s *slot, a *answer, timeout time.Duration) {
-	m.mu.Lock()
-	run, isCanceled := r.Run, r.isCanceled
-	m.mu.Unlock()
-	if !isCanceled || run.Unique == "" || a.abandoned(run.Actor) == nil {
-		return
-	}
-	ctx, stop := context.WithDeadline(m.left, run.Begun.Add(timeout))
-	defer stop()
-	_ = s.await(ctx, func(now goworker.Report) bool { return !now.HasBegun || now.HasEnded }) // The run ends in any case.
 }
 
 // goAttempt returns what the handler learns about r.
