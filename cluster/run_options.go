@@ -60,8 +60,8 @@ type RunOptions struct {
 	// run while the history has it, by default for 30 days after its end. The same ID with another argument, other
 	// options or another owner is [ErrMisuse].
 	ID string
-	// Unique is any text. While a run of the owner with this text has not ended, Queue returns that run.
-	// If that run is canceled, Queue returns a new one, which begins when the canceled one is gone.
+	// Unique is any text. While a run of the owner with this text has not ended, Queue returns that run, unless it is
+	// canceled. Queue then returns a new run, which begins when the canceled one has ended.
 	Unique string
 	// UniqueWhile is "open", which is the default, or "waiting". With "waiting", Queue does not return a run that works. It
 	// queues one more, which begins when that run has ended.

@@ -52,7 +52,7 @@ export interface QueueOptions extends AttemptOptions {
 export interface QueuedRunOptions extends QueueOptions {
   /** How many runs of the batch may work at once. */
   atOnce?: number;
-  /** While a run of yours with this text is open, a start returns that run. */
+  /** While a run of yours with this text is open, a start returns that run, unless it is canceled. */
   unique?: string;
   /** With `waiting`, a start does not return a unique run that works. It queues one more, which follows that run. */
   uniqueWhile?: "open" | "waiting";

@@ -35,7 +35,7 @@ type PlanHeaders struct {
 	Delay      string `header:"X-Tandem-Delay" doc:"The run is due after this time, like 10m. It implies X-Tandem-Queue."`
 	At         string `header:"X-Tandem-At" doc:"The run is due at this time (RFC 3339). It implies X-Tandem-Queue."`
 	Expires    string `header:"X-Tandem-Expires" doc:"A duration from now, or a time. If the run has not begun by then, it ends in the state deadline. It implies X-Tandem-Queue."`
-	Unique     string `header:"X-Tandem-Unique" doc:"A text in UTF-8, percent-encoded. While a run of the owner with this text is open, the request gets that run, with Idempotency-Replayed. It implies X-Tandem-Queue."`
+	Unique     string `header:"X-Tandem-Unique" doc:"A text in UTF-8, percent-encoded. While a run of the owner with this text is open, the request gets that run, with Idempotency-Replayed, unless that run is canceled. It implies X-Tandem-Queue."`
 	After      string `header:"X-Tandem-After" doc:"The whole id of a run or a batch of the same owner, or those of several runs with commas between them. The run begins when that has succeeded, and is canceled otherwise. It implies X-Tandem-Queue."`
 	AfterCount string `header:"X-Tandem-After-Count" doc:"In place of X-Tandem-After, for a list that is empty or too long for a header: the body begins with so many whole ids of runs, each followed by a line feed."`
 	AfterTree  string `header:"X-Tandem-After-Tree" doc:"In place of X-Tandem-After: the whole id of a run, whose descendants count, too."`

@@ -47,7 +47,7 @@ type Options struct {
 	ExpiresIn time.Duration `cbor:",omitempty" json:"-"` // It ends unless it has begun this long after it was queued, or at ExpiresAt.
 	ExpiresAt time.Time     `cbor:",omitzero" json:"-"`
 
-	Unique      string `cbor:",omitempty" json:"-"`                      // While a run of the owner with this text is open, a start gets that one.
+	Unique      string `cbor:",omitempty" json:"-"`                      // While a run of the owner with this text is open, a start gets that one, unless it is canceled.
 	UniqueWhile string `cbor:",omitempty" json:"unique_while,omitempty"` // Empty or [WhileWaiting].
 
 	After     identity.UUID   `cbor:",omitzero" json:"-"`                     // It waits for the success of this run, list or batch.

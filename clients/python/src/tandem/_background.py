@@ -43,7 +43,7 @@ class RunOptions(TypedDict, total=False):
     expires: Seconds | datetime | None
     """When it ends in the state deadline, unless it has begun."""
     unique: str | None
-    """While a run of yours with this text is open, a start returns that run."""
+    """While a run of yours with this text is open, a start returns that run, unless it is canceled."""
     unique_while: Literal["open", "waiting"] | None
     """With "waiting", a start does not return a unique run that works. It queues one more, which follows that run."""
     id: str | uuid.UUID | None
