@@ -61,7 +61,7 @@ func hidesBatch(known *journal.Explanation, all []journal.Run) bool {
 // explainBatch explains the batch of the runs all, with the path of the cancel that decides its outcome.
 func (s search) explainBatch(all []journal.Run, incomplete error) *journal.Explanation {
 	shared, _ := runs.SharedByBatch(context.Background(), s.list, all[0].Batch, job.Owner(all[0].By)) // list does not fail.
-	x := describeBatch(slices.Concat(all, shared.Runs), cmp.Or(incomplete, s.checkSize(all[0].Batch)))
+	x := describeBatch(slices.Concat(all, shared.Runs), cmp.Or(incomplete, uncertain.Because(shared.Doubt), s.checkSize(all[0].Batch)))
 	if x.Outcome == journal.RunCanceled {
 		events, _ := s.eventsFor(x.ID) // Without events, the run still says who canceled it.
 		if run, err := journal.Explain(events, x.ID); err == nil && run.Of == runs.KindRun && run.Canceller.Equal(x.Canceller) {

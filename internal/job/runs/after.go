@@ -157,13 +157,20 @@ func (r AfterReader) search(ctx context.Context, a *attempt.Awaited) ([]identity
 		q.Batch = a.ID
 	}
 	list, err := r.listEnded(ctx, q)
-	if err == nil && !a.IsTree {
-		var shared journal.RunList
-		shared, err = SharedByBatch(ctx, r.listEnded, a.ID, r.Client.Me)
-		list.Runs = withShared(list.Runs, shared.Runs, a)
-	}
 	if err != nil {
 		return nil, err
+	}
+	sharesNone := a.State == journal.RunOK && a.Shared == 0 && !a.IsRetry
+	if !a.IsTree && !sharesNone {
+		shared, err := SharedByBatch(ctx, r.listEnded, a.ID, r.Client.Me)
+		if shared.Doubt != "" && a.State == journal.RunLost { // The lack of a shared run may be why, and does not pass.
+			ids, _ := membersIn(&list, a) // They are incomplete in any case.
+			return ids, fmt.Errorf("%w: %s", ErrDropped, shared.Doubt)
+		}
+		if err != nil {
+			return nil, err
+		}
+		a.Jobs += addShared(&list, shared.Runs, a)
 	}
 	isOpen := func(run journal.Run) bool { return !run.IsOver() && run.ID != a.Waiter }
 	if i := slices.IndexFunc(list.Runs, isOpen); i >= 0 && a.IsRetry { // It may still add runs.
@@ -181,32 +188,34 @@ func (r AfterReader) listEnded(ctx context.Context, q journal.RunQuery) (journal
 	return list, err
 }
 
-// withShared returns the own runs of the batch a, and those shared ones that the wait has covered, the newest first.
-func withShared(own, shared []journal.Run, a *attempt.Awaited) []journal.Run {
-	if !a.IsRetry { // An open one has come after the wait, or waits for a.Waiter.
-		shared = slices.DeleteFunc(shared, func(run journal.Run) bool { return !run.IsOver() })
-	}
+// addShared adds to list, which has the own runs of the batch a, those shared ones that the wait has covered. It returns
+// how many the list must have.
+func addShared(list *journal.RunList, shared []journal.Run, a *attempt.Awaited) int {
+	// A registrar of release 0.6.0 lists none. A later one does so only if the history has dropped the start of the batch.
 	if len(shared) == 0 {
-		return own
-	}
-	// The wait has covered a.Jobs jobs. Any further one was queued after the wait or, if it is shared, has ended after it.
-	var times []time.Time
-	for _, run := range own {
-		if run.Repeats == (identity.UUID{}) {
-			times = append(times, run.Since)
+		isCut := list.Trimmed && slices.ContainsFunc(list.Runs, func(run journal.Run) bool { return run.Since.Before(list.Oldest) })
+		if !isCut {
+			return 0
 		}
 	}
-	for i := range shared {
-		times = append(times, shared[i].Ended)
-		shared[i].Repeats = identity.UUID{} // It takes no other run's place in this batch.
+	if !a.IsRetry { // An open one has come after the wait, or waits for a.Waiter. But it may stand for a failure.
+		shared = slices.DeleteFunc(shared, func(run journal.Run) bool {
+			mayHideFailure := a.State != journal.RunOK && run.Repeats != identity.UUID{}
+			return !run.IsOver() && !mayHideFailure
+		})
 	}
-	if a.Jobs > 0 && len(times) > a.Jobs {
-		slices.SortFunc(times, time.Time.Compare)
-		shared = slices.DeleteFunc(shared, func(run journal.Run) bool { return run.Ended.After(times[a.Jobs-1]) })
+	if a.Shared > 0 && len(shared) > a.Shared { // The others have ended after the wait.
+		slices.SortFunc(shared, func(x, y journal.Run) int { return x.Ended.Compare(y.Ended) })
+		shared = shared[:a.Shared]
 	}
-	all := slices.Concat(own, shared)
-	slices.SortStableFunc(all, func(x, y journal.Run) int { return y.Since.Compare(x.Since) })
-	return all
+	for _, run := range shared {
+		run.Repeats = identity.UUID{} // It takes no other run's place in this batch.
+		list.Runs = append(list.Runs, run)
+	}
+	if len(shared) > 0 {
+		slices.SortStableFunc(list.Runs, func(x, y journal.Run) int { return y.Since.Compare(x.Since) })
+	}
+	return a.Shared
 }
 
 // membersIn returns the runs of the batch or tree a in list, the oldest first. A retry takes the place of the run that it

@@ -43,7 +43,7 @@ func TestMembersIn_areWholeOrAnError(t *testing.T) {
 	}
 }
 
-func TestWithShared_addsThoseThatTheWaitHasCovered(t *testing.T) {
+func TestAddShared_addsThoseThatTheWaitHasCovered(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	run := func(since, ended time.Duration) journal.Run {
@@ -54,9 +54,26 @@ func TestWithShared_addsThoseThatTheWaitHasCovered(t *testing.T) {
 	late, lateOwn := run(2, 12), run(11, 13)
 	open := run(3, 0)
 	open.State = journal.RunQueued
-	a := &attempt.Awaited{IsBatch: true, Jobs: 2}
-	list := journal.RunList{Runs: withShared([]journal.Run{lateOwn, own}, []journal.Run{open, late, early}, a)}
-	if got, err := membersIn(&list, a); err != nil || !slices.Equal(got, []identity.UUID{early.ID, own.ID}) {
-		t.Errorf("the members are %v, %v; want %v and %v", got, err, early.ID, own.ID)
+	for name, c := range map[string]struct {
+		shared    []journal.Run
+		covered   int
+		isTrimmed bool
+		want      []identity.UUID // Nil for ErrDropped.
+	}{
+		"all are listed":                  {[]journal.Run{open, late, early}, 1, false, []identity.UUID{early.ID, own.ID}},
+		"the registrar does not list any": {nil, 1, false, []identity.UUID{own.ID}},
+		"the history has dropped a link":  {nil, 2, true, nil},
+		"too few are listed":              {[]journal.Run{early}, 3, false, nil},
+	} {
+		a := &attempt.Awaited{IsBatch: true, Jobs: 1, Shared: c.covered}
+		list := journal.RunList{Runs: []journal.Run{lateOwn, own}, Trimmed: c.isTrimmed, Oldest: now.Add(6)}
+		a.Jobs += addShared(&list, c.shared, a)
+		got, err := membersIn(&list, a)
+		if errors.Is(err, ErrDropped) {
+			got = nil
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the members are %v, %v; want %v", name, got, err, c.want)
+		}
 	}
 }

@@ -85,7 +85,7 @@
 //	Q22 A tree shares the existing runs that its starts have got. Its end and outcome
 //	    include their trees, but its cancel spares them. That never causes a deadlock
 //	    of waiting runs, or of jobs that wait for trees: in a cycle, one of them goes on
-//	    when all else has ended. A batch shares such runs too, without their trees.
+//	    when all else has ended. A batch shares those that are open, without their trees.
 //	Q23 If a node has seen a position that the store has lost, all open runs go on hold
 //	    before another is assigned. No position from before a hold causes a second one.
 //	Q24 After a start of all registrars, no run is assigned until the nodes have shown

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -41,11 +42,14 @@ func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
 	tt.share(asked, found)
 }
 
-// shareWithBatch links the batch of the start asked to the existing run found that it has got, unless found is in that
-// batch. As in a tree, an ancestor of asked is left out, because it may be the one that waits for the batch.
+// shareWithBatch links the batch of the start asked to the existing run found that it has got, if found is open and not in
+// that batch. As in a tree, an ancestor of asked is left out, because it may be the one that waits for the batch.
 func (tt *treeTable) shareWithBatch(asked, found *journal.Run) {
+	if e := tt.round.runAt(found.ID); e != nil { // A gateway may know only an earlier state.
+		found = &e.Record.Run
+	}
 	isOutside := asked.Batch != identity.UUID{} && asked.Batch != found.Batch
-	if isOutside && !asked.Ancestors.Has(found.ID) {
+	if isOutside && !found.IsOver() && !asked.Ancestors.Has(found.ID) {
 		owner := spread.OwnerOf(asked.By)
 		tt.links = append(tt.links, link{root: queue.SizeID(asked.Batch, owner), run: found.ID, owner: owner, isOfBatch: true})
 	}
@@ -81,7 +85,7 @@ func (tt *treeTable) storeLinks(ctx context.Context) error {
 // storeLink records that a job was given the existing run l.run in place of a new one, so that a wait for a job and its
 // descendants (a tree) includes that run. Each tree has a stored list of such links, without duplicates. The first
 // links go on one page, and later ones into buckets chosen by run id. If the bucket is full, the link is dropped;
-// readers treat a full bucket as a tree that is too large to follow.
+// readers treat a full bucket as a tree that is too large to follow. A batch does without the dropped links.
 func (tt *treeTable) storeLink(l link) {
 	page := l.firstPage()
 	runs := tt.round.entries[page].Links()
@@ -91,6 +95,11 @@ func (tt *treeTable) storeLink(l link) {
 	}
 	if slices.Contains(runs, l.run) || len(runs) >= store.BucketLinks {
 		return
+	}
+	if l.isOfBatch && len(runs) == store.BucketLinks-1 {
+		// Log: A batch of this `owner` has no room for more [shared runs](chains.md#runs-that-a-batch-shares). A step after
+		// it may not wait for all of them, so split the batch.
+		tt.logger.Warn("batch shares too many runs", slog.String("owner", l.owner))
 	}
 	var data []byte
 	for _, id := range append(runs, l.run) {

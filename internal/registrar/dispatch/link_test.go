@@ -112,3 +112,16 @@ func TestLink_Q22OfABatchIsStoredForAKeyThatAGatewayHasAnswered(t *testing.T) {
 		}
 	})
 }
+
+func TestLink_Q22OfABatchLeavesOutRunsThatHaveEnded(t *testing.T) {
+	inWorld(t, func(w *world) {
+		id, batch := identity.New(), identity.New()
+		w.ask(cancels(w.add(withID(id))))
+		w.add(withID(id), inBatch(batch))
+		w.ask(queue.Join{Run: &journal.Run{ID: id, By: "alice", State: journal.RunQueued, Batch: batch}})
+		w.ask(queue.Join{Run: &journal.Run{ID: identity.New(), By: "alice", State: journal.RunOK, Batch: batch}})
+		if got := w.linksOf(queue.SizeID(batch, "alice")); len(got) > 0 {
+			w.Errorf("the batch shares %v", got)
+		}
+	})
+}

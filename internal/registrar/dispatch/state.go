@@ -86,7 +86,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.losses = newLossMonitor(s.round, s.order, s.detector, s.assigned)
 	s.retries = newRetryTable(s.round, s.assigned)
 	s.markers = newMarkerTable(s.round, s.ancestry, s.assigned)
-	s.trees = newTreeTable(s.round, s.ancestry, s.markers)
+	s.trees = newTreeTable(s.round, s.ancestry, s.markers, cfg.Logger)
 	s.waits = newWaitTable(cfg, s.round, s.order, s.ancestry, s.assigned, s.markers, s.trees, s)
 	s.waits.uniques = &s.uniques
 	s.results = newResultTable(s.round, s.parts, s.waits)

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"cmp"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -27,12 +28,13 @@ type treeTable struct {
 	round    *round
 	ancestry *tree.Index
 	markers  *markerTable
+	logger   *slog.Logger
 
 	links []link // Those that the current round has yet to write.
 }
 
-func newTreeTable(rd *round, ancestry *tree.Index, markers *markerTable) *treeTable {
-	return &treeTable{round: rd, ancestry: ancestry, markers: markers}
+func newTreeTable(rd *round, ancestry *tree.Index, markers *markerTable, logger *slog.Logger) *treeTable {
+	return &treeTable{round: rd, ancestry: ancestry, markers: markers, logger: logger}
 }
 
 // setAncestors completes the lineage of the new run r. The client names only the nearest ancestors, and the rest comes

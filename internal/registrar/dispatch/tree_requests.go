@@ -19,7 +19,7 @@ import (
 func (s *queueState) join(r *journal.Run) queue.Answer {
 	if r.State != "" {
 		s.trees.shareEarlier(r, r.ID)
-		s.trees.shareWithBatch(r, &journal.Run{ID: r.ID}) // r.Batch is that of the start, and only set if it lacks the run.
+		s.trees.shareWithBatch(r, &journal.Run{ID: r.ID, State: r.State}) // r.Batch is that of the start, and only set if it lacks the run.
 		return queue.Answer{}
 	}
 	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {

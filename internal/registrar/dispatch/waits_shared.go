@@ -22,8 +22,8 @@ type Shared struct {
 	LacksRun bool            // The history no longer has one of them.
 }
 
-// ErrTooLarge is matched by an error of [Past.Shared] or [Past.SharedByBatch] that will not pass.
-var ErrTooLarge = errors.New("the tree or batch is too large to follow")
+// ErrTooLarge is matched by an error of [Past.Shared] that will not pass.
+var ErrTooLarge = errors.New("the tree is too large to follow")
 
 // sharedKind returns what t awaits of a run that it shares. A batch does not wait for the descendants of its runs.
 func (t target) sharedKind() string {
@@ -128,9 +128,6 @@ func (wt *waitTable) endOfTree(ctx context.Context, t target, root *journal.Run)
 // cycles and cancels as endOfTree does.
 func (wt *waitTable) endOfBatch(ctx context.Context, t target) (*queue.Outcome, error) {
 	shared, err := wt.cfg.Past.SharedByBatch(ctx, t.id, t.owner)
-	if errors.Is(err, ErrTooLarge) {
-		return &queue.Outcome{State: journal.RunLost, Reason: err.Error()}, nil
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -221,7 +221,7 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	}
 	ended := slices.DeleteFunc(newestFirst(shared.Runs), (*store.Entry).IsOpen)
 	sharedFailure := slices.IndexFunc(ended, func(e *store.Entry) bool { return e.State() != journal.RunOK })
-	success := &queue.Outcome{State: journal.RunOK, Jobs: jobs.Runs + len(ended)}
+	success := &queue.Outcome{State: journal.RunOK, Jobs: jobs.Runs, Shared: len(ended)}
 	switch failed, err := p.newest(ctx, journal.RunQuery{Batch: batch, By: owner, States: failedStates}, repeated); {
 	case err != nil:
 		return nil, err
@@ -239,7 +239,7 @@ func (p past) BatchEnd(ctx context.Context, batch identity.UUID, owner string) (
 	// Without an announced size, missing runs cannot be counted. The batch is lost if the history has removed runs of
 	// owner from the time since it began, because one of those may have failed.
 	end, err := p.successUnlessTrimmed(ctx, owner, jobs.Since)
-	end.Jobs = success.Jobs
+	end.Jobs, end.Shared = success.Jobs, success.Shared
 	return end, err
 }
 

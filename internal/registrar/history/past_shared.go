@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Limit (runs): Runs that a tree or a batch shares with others: {}. In a tree, {maxRoots} of them may have sixteen or more
-// ancestors or shared runs. The tree or batch counts as `lost`, and `wait` fails.
+// Limit (runs): Runs that a tree shares with others: {}, of which {maxRoots} may have sixteen or more ancestors or shared
+// runs. The tree counts as `lost`, and `wait --tree` fails.
 const maxShared = 10_000
 
 var errTooManyShared = fmt.Errorf("%w: it has asked for too many runs that others have started", dispatch.ErrTooLarge)
@@ -53,15 +53,49 @@ func (p past) Shared(ctx context.Context, root identity.UUID, owner string) (*di
 	return &w.result, err
 }
 
-// SharedByBatch returns the runs outside of owner's batch that its starts have got in place of new ones.
+// SharedByBatch returns the runs outside of owner's batch that its starts have got in place of new ones. A retry by
+// hand takes the place of one that has not succeeded, as it does for the batch's own runs.
 func (p past) SharedByBatch(ctx context.Context, batch identity.UUID, owner string) (*dispatch.Shared, error) {
 	w := linkWalk{past: p, result: dispatch.Shared{Owner: owner}, seen: make(map[identity.UUID]bool)}
+	w.isOfBatch = true
 	found, err := w.readLinked(ctx, []identity.UUID{queue.SizeID(batch, owner)})
-	for _, e := range found {
-		w.result.Roots = append(w.result.Roots, e.ID())
+	for err == nil && len(found) > 0 {
+		found, err = w.addOrRetry(ctx, found)
 	}
-	w.result.Runs = found
 	return &w.result, err
+}
+
+// addOrRetry adds runs to w.result, except for those that were retried after a failure. It returns their unseen retries.
+func (w *linkWalk) addOrRetry(ctx context.Context, runs []*store.Entry) ([]*store.Entry, error) {
+	add := func(e *store.Entry) {
+		w.result.Runs, w.result.Roots = append(w.result.Runs, e), append(w.result.Roots, e.ID())
+	}
+	var failed []*store.Entry
+	var noteIDs, retries []identity.UUID
+	for _, e := range runs {
+		if e.IsOpen() || e.State() == journal.RunOK {
+			add(e)
+		} else {
+			failed, noteIDs = append(failed, e), append(noteIDs, queue.RetryID(e.ID(), w.result.Owner))
+		}
+	}
+	if len(failed) == 0 {
+		return nil, nil
+	}
+	notes, err := w.past.entries.Get(ctx, noteIDs, true /* with bodies */)
+	if err != nil {
+		return nil, err
+	}
+	for i, note := range notes {
+		var record journal.RunRecord
+		if note == nil || !note.IsNote(store.NoteAttempt) || store.Unmarshal(note.Note.Data, &record) != nil {
+			add(failed[i])
+		} else if retry := queue.RetryIn(&record); !w.seen[retry] {
+			w.seen[retry] = true
+			retries = append(retries, retry)
+		}
+	}
+	return w.readRuns(ctx, retries)
 }
 
 // A linkWalk is a breadth-first search along the links between trees, which may have cycles.
@@ -71,6 +105,9 @@ type linkWalk struct {
 	seen   map[identity.UUID]bool
 	linked int // How many runs it has reached.
 	costly int // How many of them have needed a search for further roots, or a read of buckets.
+
+	// isOfBatch says that the pages alone limit the runs. Batches of any size have succeeded before they shared runs.
+	isOfBatch bool
 }
 
 // follow does one step of the search for shared runs. A run is shared if a job asked to start a run, and got this
@@ -94,12 +131,19 @@ func (w *linkWalk) follow(ctx context.Context, roots []identity.UUID) (next []id
 	return next, nil
 }
 
-// readLinked returns the unseen runs to which roots link. A run that is gone or has another owner sets LacksRun, because
-// its outcome cannot be used.
+// readLinked returns the unseen runs to which roots link.
 func (w *linkWalk) readLinked(ctx context.Context, roots []identity.UUID) ([]*store.Entry, error) {
 	ids, err := w.newLinks(ctx, roots)
-	if err != nil || len(ids) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	return w.readRuns(ctx, ids)
+}
+
+// readRuns returns the runs ids. One that is gone or has another owner sets LacksRun, because its outcome cannot be used.
+func (w *linkWalk) readRuns(ctx context.Context, ids []identity.UUID) ([]*store.Entry, error) {
+	if len(ids) == 0 {
+		return nil, nil
 	}
 	found, err := w.past.entries.Get(ctx, ids, false /* no bodies */)
 	if err != nil {
@@ -131,7 +175,7 @@ func (w *linkWalk) rootsOf(ctx context.Context, run identity.UUID, ancestors jou
 }
 
 // newLinks returns the unseen runs that the trees of roots link to, and marks them as seen. A link records that a job
-// got an existing run in place of a new one. newLinks fails if the whole search exceeds maxShared runs.
+// got an existing run in place of a new one. newLinks fails if the whole search of a tree exceeds maxShared runs.
 func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []identity.UUID, _ error) {
 	pages, err := w.readPages(ctx, roots)
 	if err != nil {
@@ -140,7 +184,7 @@ func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []
 	for _, page := range pages {
 		links := page.Links()
 		// A full page drops further links, so the result could be incomplete.
-		if len(links) >= store.BucketLinks {
+		if len(links) >= store.BucketLinks && !w.isOfBatch {
 			return nil, errTooManyShared
 		}
 		for _, id := range links {
@@ -151,7 +195,7 @@ func (w *linkWalk) newLinks(ctx context.Context, roots []identity.UUID) (runs []
 		}
 	}
 	w.linked += len(runs)
-	if w.linked > maxShared {
+	if w.linked > maxShared && !w.isOfBatch {
 		return nil, errTooManyShared
 	}
 	return runs, nil
@@ -243,9 +287,14 @@ func (p past) runsWithShared(ctx context.Context, q journal.RunQuery, c nodeSnap
 	return all[:min(len(all), q.Limit)], more || moreOthers || len(all) > q.Limit, err
 }
 
-// runsSharedByBatch answers q, which is a [queue.SharedQuery].
+var errLacksShared = errors.New("the history no longer has a run that the batch shares")
+
+// runsSharedByBatch answers q, which is a [queue.SharedQuery]. With errLacksShared, it returns the other runs.
 func (p past) runsSharedByBatch(ctx context.Context, q journal.RunQuery, c nodeSnapshot) ([]*store.Entry, bool, error) {
 	shared, err := p.SharedByBatch(ctx, q.Batch, spread.OwnerOf(q.By))
+	if err == nil && shared.LacksRun {
+		err = errLacksShared
+	}
 	all := newestFirst(shared.Runs)
 	// The cursor of a page is one of these runs.
 	all = all[1+slices.IndexFunc(all, func(e *store.Entry) bool { return e.ID() == q.Before || e.SortKey() == q.Before }):]

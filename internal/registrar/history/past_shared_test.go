@@ -138,7 +138,7 @@ func TestShared_countsForTheEndOfABatch(t *testing.T) {
 	eachStore(t, func(s subject) {
 		p, own := past{s.Store}, func(batch identity.UUID) { s.write(endedAs(journal.RunOK, journal.Run{Batch: batch})) }
 		for state, want := range map[string]queue.Outcome{
-			journal.RunOK: {State: journal.RunOK, Jobs: 2}, journal.RunRunning: {State: journal.RunOK, Jobs: 1},
+			journal.RunOK: {State: journal.RunOK, Jobs: 1, Shared: 1}, journal.RunRunning: {State: journal.RunOK, Jobs: 1},
 			journal.RunFailed: {State: journal.RunFailed}, "dropped": {State: journal.RunLost},
 		} {
 			shared, batch := endedAs(state, journal.Run{}), identity.New()
@@ -152,7 +152,7 @@ func TestShared_countsForTheEndOfABatch(t *testing.T) {
 				s.Errorf("a batch that only shares a run is unknown; error %v", err)
 			}
 			own(batch)
-			if got := sure[*queue.Outcome](s.T)(p.BatchEnd(s.Context(), batch, "alice")); got.State != want.State || got.Jobs != want.Jobs {
+			if got := sure[*queue.Outcome](s.T)(p.BatchEnd(s.Context(), batch, "alice")); got.State != want.State || got.Jobs != want.Jobs || got.Shared != want.Shared {
 				s.Errorf("with a shared run that is %s, the batch ends as %+v, want %+v", state, got, want)
 			}
 		}
@@ -176,6 +176,48 @@ func TestShared_ofABatchAreListedInPages(t *testing.T) {
 		}
 		if want := idsOf(newestFirst(all)); !slices.Equal(got, want) {
 			s.Errorf("the pages have %v, want %v", got, want)
+		}
+	})
+}
+
+func TestShared_ofABatchAreInDoubtIfOneIsDropped(t *testing.T) {
+	eachStore(t, func(s subject) {
+		kept, q := endedAs(journal.RunOK, journal.Run{}), queue.SharedQuery(identity.New(), "alice")
+		s.write(kept)
+		s.link(q.Tree, kept.ID(), identity.New())
+		if got, _, err := (past{s.Store}).runsWithShared(s.Context(), q, nodeSnapshot{}); len(got) != 1 || !errors.Is(err, errLacksShared) {
+			s.Errorf("the list has %d runs and the error %v, want one run and a doubt", len(got), err)
+		}
+	})
+}
+
+func TestShared_ofABatchAreNeverTooMany(t *testing.T) {
+	eachStore(t, func(s subject) {
+		kept, batch := endedAs(journal.RunOK, journal.Run{}), identity.New()
+		s.write(kept)
+		ids := []identity.UUID{kept.ID()}
+		for range store.FirstLinks + store.LinkBuckets*store.BucketLinks {
+			ids = append(ids, identity.New())
+		}
+		s.link(queue.SizeID(batch, "alice"), ids...)
+		if got, err := (past{s.Store}).SharedByBatch(s.Context(), batch, "alice"); err != nil || len(got.Runs) != 1 {
+			s.Errorf("the batch shares %d stored runs, want 1; error %v", len(got.Runs), err)
+		}
+	})
+}
+
+func TestShared_ofABatchGiveWayToTheirRetries(t *testing.T) {
+	eachStore(t, func(s subject) {
+		last, batch := endedAs(journal.RunFailed, journal.Run{}), identity.New()
+		s.write(last)
+		s.link(queue.SizeID(batch, "alice"), last.ID())
+		for _, state := range []string{journal.RunCanceled, journal.RunOK} {
+			last = endedAs(state, journal.Run{Repeats: last.ID()})
+			record := queue.RetryRecord(&last.Record.Run)
+			s.write(last, &store.Entry{Note: &store.Note{ID: record.Run.ID, Kind: store.NoteAttempt, Owner: "alice", Data: queue.Marshal(record)}})
+			if got := sure[*queue.Outcome](s.T)(past{s.Store}.BatchEnd(s.Context(), batch, "alice")); got.State != state {
+				s.Errorf("after a retry that is %s, the batch ends as %+v", state, got)
+			}
 		}
 	})
 }

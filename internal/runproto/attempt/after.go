@@ -18,7 +18,8 @@ type Awaited struct {
 	Waiter  [16]byte // The run that has waited.
 	IsTree  bool
 	IsBatch bool
-	Jobs    int    // How many the batch had at its end, or zero if that is not known.
+	Jobs    int    // How many of its own the batch had at its end, or zero if that is not known.
+	Shared  int    `cbor:",omitempty"` // How many runs outside of the batch the wait has covered.
 	State   string // How the work has ended.
 	Reason  string
 

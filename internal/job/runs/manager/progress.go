@@ -62,7 +62,8 @@ func awaitedBy(a *queue.Assignment, spec *job.Spec) *attempt.Awaited {
 	var work *attempt.Awaited
 	switch end := a.Waiting.AfterEnd; {
 	case end != nil:
-		work = &attempt.Awaited{ID: a.Run.After, IsTree: spec.AfterTree, IsBatch: a.Waiting.IsAfterBatch, Jobs: end.Jobs, State: end.State, Reason: end.Reason}
+		work = &attempt.Awaited{ID: a.Run.After, IsTree: spec.AfterTree, IsBatch: a.Waiting.IsAfterBatch, State: end.State, Reason: end.Reason}
+		work.Jobs, work.Shared = end.Jobs, end.Shared
 	case spec.Inputs != job.Inputs{}:
 		work = &attempt.Awaited{ID: spec.Inputs.ID, IsTree: spec.Inputs.IsTree, IsRetry: true}
 		if spec.Inputs.HasSucceeded {
