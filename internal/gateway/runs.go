@@ -109,7 +109,7 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 			return nil, web.Problemf(http.StatusBadRequest, "timeout", "wait=%.40q: %v", in.Wait, err)
 		}
 	}
-	find := api.Find
+	find := api.Poll
 	if in.Calls {
 		find = api.FindWithCalls
 	}

@@ -205,6 +205,11 @@ func Find(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (j
 	return find(ctx, ClientFor(ctx, n).Find, id, others)
 }
 
+// Poll is [Find] for a client that wants only the state and the result. See [runs.Client.Poll].
+func Poll(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (journal.Run, error) {
+	return find(ctx, ClientFor(ctx, n).Poll, id, others)
+}
+
 // FindWithCalls returns the run or failed call with that id, if the client owns it or has the scope others.
 func FindWithCalls(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (journal.Run, error) {
 	return find(ctx, ClientFor(ctx, n).FindWithCalls, id, others)

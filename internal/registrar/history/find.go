@@ -39,7 +39,7 @@ func searchRuns(h *History, q journal.RunQuery) (journal.RunList, queue.SortIDs)
 }
 
 // QuickPage is like [History.Page], but waits for the node of a single run only as long as a list does. It is for
-// cancels, which turn to that node themselves, and must not be held up before they are stored.
+// cancels, which turn to that node themselves, and must not be held up before they are stored, and for polls.
 func (h *History) QuickPage(q journal.RunQuery) journal.RunList {
 	if q.ID == "" {
 		return h.Page(q)
@@ -176,11 +176,11 @@ func (s *search) askAll(nodes []identity.NodeID) {
 // where nil means that the node lacks a requested run. Only a complete answer proves that.
 func (s *search) askNode(id identity.NodeID, q journal.RunQuery, runs []identity.UUID, wait time.Duration) {
 	// The timeout wait is extended for a slow node, but never beyond maxWait.
-	limit := maxWait
+	limit, cause := maxWait, context.DeadlineExceeded
 	if s.isQuick && runs != nil { // The store has named these runs, so the answer can do without the node.
-		limit = nextBeat
+		limit, cause = nextBeat, errImpatient
 	}
-	ctx, stop := context.WithTimeout(s.lifetime, limit)
+	ctx, stop := context.WithTimeoutCause(s.lifetime, limit, cause)
 	defer stop()
 	page, ok := s.ask(ctx, id, q, runs, wait)
 	s.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -272,6 +273,24 @@ func TestFindRuns_passesOverARegistrarThatCannotUseTheStore(t *testing.T) {
 			if list, err := work.FindRuns(w.Context(), journal.RunQuery{Limit: 1}); err != nil || list.Doubt != "" {
 				w.Fatalf("got %+v, %v", list, err)
 			}
+		}
+	})
+}
+
+func TestQuickPage_takesNoSlowNodeForSilent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.configure = func(cfg *Config) { cfg.HeardAt = func(identity.NodeID) time.Time { return time.Now() } }
+		r, slow := w.registrar("r0", ""), w.node("slow")
+		id := slow.run(journal.RunRunning)
+		w.pass(2 * time.Second)
+		slow.bus.Stall()
+		defer slow.bus.Release()
+		var list journal.RunList
+		d := took(func() { list = r.QuickPage(journal.RunQuery{ID: id.String(), Limit: 2}) })
+		if d > nextBeat || list.Runs[0].State != journal.RunRunning {
+			w.Errorf("after %v, the run is %s", d, list.Runs[0].State)
 		}
 	})
 }

@@ -163,7 +163,8 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 	defer stop()
 	began := time.Now()
 	answer, err := h.collector.RunsOf(ctx, id.UUID, q, ids)
-	isSilent := err != nil && (ctx.Err() == nil || !h.isOnlySlow(id))
+	isExcused := ctx.Err() != nil && (h.isOnlySlow(id) || h.wasCutShort(ctx, id, began))
+	isSilent := err != nil && !isExcused
 	h.nodes.change(id, func(n *node) {
 		n.pendingRequests, n.isSilent = max(n.pendingRequests-1, 0), isSilent
 		// The runs of a silent node may be declared lost, so all must be fetched and checked again when it is back.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -43,4 +44,13 @@ func (h *History) isOnlySlow(id identity.NodeID) bool {
 	var slack time.Duration
 	h.nodes.change(id, func(n *node) { slack = n.gauge.Slack(time.Now()) })
 	return slack > 0 && h.cfg.HeardAt != nil && time.Since(h.cfg.HeardAt(id)) < min(slack, 2*slowBeat)
+}
+
+// errImpatient ends the question of a quick lookup.
+var errImpatient = errors.New("the lookup does not wait for a slow node")
+
+// wasCutShort reports whether a quick lookup has ended a question in ctx although the node has sent a heartbeat since it
+// began. That proves no silence.
+func (h *History) wasCutShort(ctx context.Context, id identity.NodeID, began time.Time) bool {
+	return errors.Is(context.Cause(ctx), errImpatient) && h.cfg.HeardAt != nil && h.cfg.HeardAt(id).After(began)
 }
