@@ -80,8 +80,10 @@ type Answer struct {
 
 	Schedules []ScheduleState `cbor:"40,keyasint,omitempty"`
 
-	Needs  []ResultNeed `cbor:"86,keyasint,omitempty"` // For each copy of OfferResults.
+	Needs  []ResultNeed `cbor:"86,keyasint,omitempty"` // For each copy of OfferResults, and for FindResult.
 	Result *ResultCopy  `cbor:"87,keyasint,omitempty"` // After FindResult, if the queue has it.
+	// Unkept has, for steps among Waiters, an earlier run whose result the queue cannot keep.
+	Unkept map[identity.UUID]identity.UUID `cbor:"88,keyasint,omitempty"`
 
 	goworker.ReceiptField // After DeclareActors.
 
@@ -182,6 +184,8 @@ type Part struct {
 	Data []byte        `cbor:"2,keyasint"`
 	// Earlier has the parts of the same request that were sent before. They are kept for as long as more follow.
 	Earlier []identity.UUID `cbor:"3,keyasint,omitempty"`
+
+	IsOfResult bool `cbor:"4,keyasint,omitempty"` // It takes the room of results, not that of requests.
 }
 
 // A Pool says which runs the actors with a name take. The queue remembers it, and so can check runs while there is no

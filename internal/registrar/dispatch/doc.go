@@ -120,7 +120,8 @@
 //	    does not start it, and keeps its options and its position in its group. A cancel
 //	    or a limit on its wait still ends it.
 //	Q37 A result that is too large for its record is kept if its node offers it while a step
-//	    waits for it, and there is room. It stays until all such steps have ended.
+//	    waits for it, there is room, and all servers know such copies. It stays until all
+//	    such steps have ended. Copies take none of the room for runs.
 //
 // Schedules have these rules:
 //
@@ -162,7 +163,7 @@
 //	uniques          unique.go      the open run of each unique text, and its follower
 //	usage            room.go        how full the queue is
 //	partTable        parts.go       the pieces of large requests
-//	resultTable      results.go     the large results for which steps wait
+//	resultTable      results.go     the large results for which steps wait; results_readers.go finds these steps
 //	poolTable        pools*.go      what pools have declared, and which actors are alive
 //	offerTable       offer.go       which actors know of ready runs, and which refuse them
 //	codeTable        deploy_codes.go  which code the actors run, and have lately run

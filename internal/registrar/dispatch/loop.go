@@ -114,7 +114,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 		s.handle(c)
 	}
 	for c, o := range callsOf[*queue.OfferResults](calls) {
-		needs, err := s.results.offer(ctx, o, s.resultRoom())
+		needs, err := s.results.offer(ctx, o)
 		if err != nil {
 			return err
 		}
@@ -281,13 +281,11 @@ func (s *queueState) handle(c *call) {
 		// A run that bypasses the queue reserves its idempotency key.
 		c.answer = s.keys.claim(r.Claim)
 	case *queue.Part:
-		// A piece of a large request must fit into the bytes that the queue has left.
-		room, _ := s.cfg.Room()
-		c.answer = s.parts.upload(r, room-s.bytes())
+		c.answer = s.parts.upload(r, s.roomFor(r))
 	case queue.Fetch:
 		c.answer = s.parts.fetch(r.Part)
 	case queue.FindResult:
-		c.answer.Result = s.results.find(r.Run)
+		c.answer = s.results.find(r.Run)
 	case *queue.Exchange:
 		// A node reports results, and gives back runs that it did not start.
 		c.answer = s.applyReports(r)
@@ -309,6 +307,7 @@ func (s *queueState) handle(c *call) {
 		c.answer = s.forecast(r)
 	case queue.Waiters:
 		c.answer.Waits = s.explainWaits(r)
+		c.answer.Unkept = s.results.unkeptFor(r)
 	case queue.StatusQuery:
 		// A sample has only the counts of runs, which may be slightly out of date.
 		c.answer.Status = s.status(r.IsSample)

@@ -102,7 +102,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 			s.maintenance.mustRecount = true
 		}
 		s.expireRuns()
-		if err := s.results.expire(ctx, s.resultRoom()/8); err != nil {
+		if err := s.results.expire(ctx); err != nil {
 			return err
 		}
 		// Save how long nodes have been silent, so that a change of leader does not restart the timeouts.

@@ -20,10 +20,12 @@ type partTable struct {
 	round *round
 
 	loose map[identity.UUID]time.Time // The parts that no run names, and since when.
+	// ofResults has the sizes of those loose parts that were uploaded for results in this term.
+	ofResults map[identity.UUID]int
 }
 
 func newPartTable(rd *round) *partTable {
-	return &partTable{round: rd, loose: make(map[identity.UUID]time.Time)}
+	return &partTable{round: rd, loose: make(map[identity.UUID]time.Time), ofResults: make(map[identity.UUID]int)}
 }
 
 // adopt takes a stored part for loose, until a run turns out to name it.
@@ -33,7 +35,22 @@ func (pt *partTable) adopt(n *store.Note) { pt.loose[n.ID] = pt.round.now }
 func (pt *partTable) attach(ids []identity.UUID) {
 	for _, id := range ids {
 		delete(pt.loose, id)
+		delete(pt.ofResults, id)
 	}
+}
+
+// areResult reports whether ids are different loose parts of a result, which has exactly size bytes.
+func (pt *partTable) areResult(ids []identity.UUID, size int) bool {
+	isSeen := make(map[identity.UUID]bool)
+	for _, id := range ids {
+		bytes, isLoose := pt.ofResults[id]
+		if !isLoose || isSeen[id] {
+			return false
+		}
+		isSeen[id] = true
+		size -= bytes
+	}
+	return size == 0 && len(ids) > 0
 }
 
 // areLoose reports whether all of the parts have been uploaded, and still wait for their run.
@@ -44,18 +61,27 @@ func (pt *partTable) areLoose(ids []identity.UUID) bool {
 // upload stores one part of a large request. The part is loose until a run refers to it. Loose parts are limited in
 // number, and at their maximum size must fit into free, the bytes that the queue has left. Each upload restarts the
 // expiry of the request's earlier parts, so that a slow transfer can finish. An empty answer means success.
+//
+// The parts of results count apart from those of requests, so that they keep no start out.
 func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
+	loose := len(pt.loose) - len(pt.ofResults)
+	if p.IsOfResult {
+		loose = len(pt.ofResults)
+	}
 	switch {
 	case pt.round.entries[p.ID] != nil:
 		// The part is already stored, so the client repeated its upload.
 		return queue.Answer{}
 	case p.ID == identity.UUID{} || len(p.Data) > queue.MaxPart:
 		return refusal(queue.Invalid, "a part needs an id, and may have %d bytes", queue.MaxPart)
-	case len(pt.loose) >= maxLoose || int64(len(pt.loose)*queue.MaxPart) > free:
+	case loose >= maxLoose || int64(loose*queue.MaxPart) > free:
 		return refusal(queue.Full, "the queue has no room for a large request now; wait, or raise --history-size of the registrars")
 	}
 	pt.round.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
 	pt.loose[p.ID] = pt.round.now
+	if p.IsOfResult {
+		pt.ofResults[p.ID] = len(p.Data)
+	}
 	for _, id := range p.Earlier {
 		if _, isLoose := pt.loose[id]; isLoose {
 			pt.loose[id] = pt.round.now
@@ -87,6 +113,7 @@ func (pt *partTable) releaseLoose(ids ...identity.UUID) {
 		if _, isLoose := pt.loose[id]; isLoose {
 			pt.round.deleteNote(&store.Note{ID: id, Kind: store.NotePart})
 			delete(pt.loose, id)
+			delete(pt.ofResults, id)
 		}
 	}
 }

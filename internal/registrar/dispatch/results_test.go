@@ -21,7 +21,7 @@ func (w *world) succeeds(a identity.ActorID, options ...option) queue.ResultCopy
 func (w *world) offers(c queue.ResultCopy, want queue.ResultNeed) {
 	w.Helper()
 	c.Parts = []identity.UUID{identity.New()}
-	w.expect(0, &queue.Part{ID: c.Parts[0], Data: []byte("large")})
+	w.expect(0, &queue.Part{ID: c.Parts[0], Data: []byte("large"), IsOfResult: true})
 	if got := w.ask(&queue.OfferResults{Copies: []queue.ResultCopy{c}}).Needs[0]; got != want {
 		w.Fatalf("the need for the result is %d, want %d", got, want)
 	}
@@ -82,17 +82,104 @@ func TestResult_Q37NeedsRoomAndItsOwnNode(t *testing.T) {
 		foreign, huge := first, first
 		foreign.Node, huge.Size = identity.New(), queue.MaxKeptResult+1
 		w.offers(foreign, queue.ResultUnneeded)
-		w.offers(huge, queue.ResultTooLarge)
+		w.offers(huge, queue.ResultRefused)
 		w.offers(first, queue.ResultKept)
 		w.ask(cancels(step))
 		w.pass(expireEvery)
 		w.keepsResult(first.Run, true) // The step may be retried by hand.
 		step = w.add(after(first.Run, queue.Plan{}))
-		w.room = 3 * queue.MaxPart
-		w.offers(second, queue.ResultTooLarge)
+		w.room = 3 * (entryCost + 100) // For one result.
+		w.offers(second, queue.ResultRefused)
 		w.ask(cancels(step))
 		w.offers(second, queue.ResultKept)
 		w.keepsResult(first.Run, false)
 		w.hasParts(1)
+	})
+}
+
+// awaited returns the offer of a result for which a step waits.
+func (w *world) awaited(a identity.ActorID) queue.ResultCopy {
+	c := w.succeeds(a)
+	w.add(after(c.Run, queue.Plan{}))
+	return c
+}
+
+func TestResult_Q37TakesNoRoomOfRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		c := w.awaited(w.join("a", "job"))
+		before := w.queueState.bytes()
+		w.offers(c, queue.ResultKept)
+		if w.queueState.bytes() != before {
+			w.Errorf("the runs take %d bytes, want %d", w.queueState.bytes(), before)
+		}
+		for range maxLoose {
+			w.expect(0, &queue.Part{ID: identity.New(), IsOfResult: true})
+		}
+		w.expect(queue.Full, &queue.Part{ID: identity.New(), IsOfResult: true})
+		w.expect(0, &queue.Part{ID: identity.New()})
+	})
+}
+
+func TestResult_Q37IsKeptOnlyIfAnAwaitedTreeOrBatchSharesIt(t *testing.T) {
+	for _, kind := range []string{ofTree, ofBatch} {
+		for way, same := range map[string]option{"text": withText("logo"), "key": withKey(1, 1), "id": withID(identity.New())} {
+			t.Run(kind+" by "+way, func(t *testing.T) {
+				inSharing(t, func(w sharing) {
+					other := w.world.succeeds(w.node, withText("other"))
+					logo := w.begins(w.node, w.add(same))
+					root, batch := w.begins(w.node, w.add()), identity.New()
+					w.add(same, map[string]option{ofTree: under(root.ID), ofBatch: inBatch(batch)}[kind])
+					w.add(map[string]option{ofTree: afterAnyEndOfTree(root.ID), ofBatch: afterAnyEndOfBatch(batch)}[kind])
+					w.ask(w.ends(logo, journal.RunOK))
+					w.offers(other, queue.ResultUnneeded)
+					w.offers(queue.ResultCopy{Run: logo.ID, Node: other.Node, Size: other.Size}, queue.ResultKept)
+				})
+			})
+		}
+	}
+}
+
+func TestResult_Q37GivesWayIfItOnlyMayBeAwaited(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		unread, last := w.succeeds(a), w.succeeds(a)
+		for range maxSharers + 1 {
+			w.queueState.waits.steps[identity.New()] = step{identity.New(), "alice"}
+		}
+		w.add(after(last.Run, queue.Plan{}))
+		w.offers(unread, queue.ResultKept)
+		w.room = 3 * (entryCost + 100) // For one result.
+		w.offers(last, queue.ResultKept)
+		w.keepsResult(unread.Run, false)
+		w.offers(unread, queue.ResultUnneeded)
+	})
+}
+
+func TestResult_Q37BesideRelease060(t *testing.T) {
+	inWorld(t, func(w *world) {
+		c := w.awaited(w.join("a", "job"))
+		w.cfg.Versions = func() map[string]string { return map[string]string{"b": "0.6.0"} }
+		w.offers(c, queue.ResultUnknown)
+		w.cfg.Versions = nil
+		w.offers(c, queue.ResultKept)
+		delete(w.entries, w.ask(queue.FindResult{Run: c.Run}).Result.Parts[0])
+		w.newTerm()
+		w.keepsResult(c.Run, false)
+		w.offers(c, queue.ResultKept)
+		w.newTerm()
+		w.keepsResult(c.Run, true)
+	})
+}
+
+func TestResult_Q37NeedsPartsOfItsSize(t *testing.T) {
+	inWorld(t, func(w *world) {
+		c := w.awaited(w.join("a", "job"))
+		c.Size = 10
+		w.offers(c, queue.ResultWanted)
+		part := &queue.Part{ID: identity.New(), Data: []byte("large"), IsOfResult: true}
+		w.expect(0, part)
+		c.Parts = []identity.UUID{part.ID, part.ID}
+		w.ask(&queue.OfferResults{Copies: []queue.ResultCopy{c}})
+		w.keepsResult(c.Run, false)
 	})
 }

@@ -52,8 +52,15 @@ func (u *usage) count(e *store.Entry, sign int64) {
 }
 
 // bytes returns how much of the room of the queue is taken.
-func (s *queueState) bytes() int64 {
-	return s.usage.total + s.retries.reservedBytes() + s.results.bytes
+func (s *queueState) bytes() int64 { return s.usage.total + s.retries.reservedBytes() }
+
+// roomFor returns how many bytes the loose parts of the kind of p may take.
+func (s *queueState) roomFor(p *queue.Part) int64 {
+	if p.IsOfResult {
+		return s.results.room()
+	}
+	room, _ := s.cfg.Room()
+	return room - s.bytes()
 }
 
 // memory returns roughly how many bytes of memory the waiting runs take.

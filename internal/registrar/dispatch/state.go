@@ -89,7 +89,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.trees = newTreeTable(s.round, s.ancestry, s.markers, cfg.Logger)
 	s.waits = newWaitTable(cfg, s.round, s.order, s.ancestry, s.assigned, s.markers, s.trees, s)
 	s.waits.uniques = &s.uniques
-	s.results = newResultTable(s.round, s.parts, s.waits)
+	s.results = newResultTable(cfg, s.round, s.parts, s.waits)
 	s.bulk = newBulkTable(s.round, s.order)
 	return s
 }
@@ -145,7 +145,7 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 		use(e.Waiting)
 	}
 	s.parts.attach(used)
-	s.parts.attach(s.results.allParts())
+	s.results.attachParts()
 	return err
 }
 

@@ -1,9 +1,12 @@
 package history
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -30,6 +33,8 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 		// A waiter is returned if only the dispatcher can know the cause.
 		if r.Waits, waiter = dispatch.WhyWaits(e, now); waiter != nil {
 			asked, waiters = append(asked, r), append(waiters, *waiter)
+		} else if r.Waits != nil && r.After != (identity.UUID{}) { // Only the dispatcher knows what it cannot keep for a step.
+			asked, waiters = append(asked, r), append(waiters, queue.Waiter{Run: r.ID})
 		}
 	}
 	// A registrar without a queue has no dispatcher.
@@ -46,6 +51,20 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 		h.unanswered.Store(new(time.Now()))
 	}
 	for i, w := range a.Waits[:min(len(a.Waits), len(asked))] {
-		asked[i].Waits = w
+		asked[i].Waits = cmp.Or(asked[i].Waits, w)
+	}
+	for _, r := range asked {
+		if earlier, isUnkept := a.Unkept[r.ID]; isUnkept {
+			warnOfUnkept(r, earlier)
+		}
+	}
+}
+
+// warnOfUnkept makes the waiting step r say that the queue has no copy of the result of earlier.
+func warnOfUnkept(r *journal.Run, earlier identity.UUID) {
+	warning := fmt.Sprintf("the result of run %s is too large to keep, so this run can read it only while the node of that run has it", journal.Short(earlier))
+	r.Reason = cmp.Or(r.Reason, warning)
+	if r.Waits != nil {
+		r.Waits.Text += "; " + warning
 	}
 }

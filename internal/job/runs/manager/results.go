@@ -60,7 +60,7 @@ func (m *Manager) saveResults(ctx context.Context) (offered int, _ error) {
 	needs, err := m.dispatcher.KeepResults(ctx, m.node.ID().Node, results)
 	for i, r := range all {
 		m.mu.Lock()
-		isNews := needs[i] == queue.ResultTooLarge && !r.isResultRefused
+		isNews := needs[i] == queue.ResultRefused && !r.isResultRefused
 		r.isResultRefused = r.isResultRefused || isNews
 		r.isResultKept = r.isResultKept || needs[i] == queue.ResultKept
 		m.mu.Unlock()

@@ -40,7 +40,7 @@ const (
 	NoteStreaks                           // The latest failures of functions. Registrars write it, and the dispatcher ignores it.
 	NoteCall                              // The record of a failed call.
 	NoteCancelSummary                     // One version of the summary of a cancel.
-	NoteResult                            // It names the parts of a large result for which a step waits. Release 0.6.0 ignores it, and removes the parts.
+	NoteResult                            // It names the parts of a large result for which a step waits. It stays until it is released.
 )
 
 // An Expiry says when the limits of the history remove a note. So a store also handles kinds that it does not know.
