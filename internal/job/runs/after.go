@@ -322,32 +322,41 @@ func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end 
 	if run, hasEnd := recordedRun(record.Run, *record); hasEnd && !record.NoResult && run.State == journal.RunOK {
 		return End{Run: run, Result: record.Result}, nil
 	}
-	err = outlast(ctx, func() error {
-		run, err := r.Client.Find(ctx, id.String())
-		if err != nil {
+	for begun := time.Now(); ; {
+		err = outlast(ctx, func() (err error) {
+			end, err = r.readEnd(ctx, id)
 			return err
+		})
+		switch {
+		case errors.Is(err, errUnkept):
+			return end, fmt.Errorf("%w: run %v has succeeded, but its node no longer has the result, and %w", ErrDropped, id, err)
+		case err != nil, end.Run.State != journal.RunOK, !end.NoResult:
+			return end, err
+		// After a restart of all machines, this step may begin before the machine that has the result is back.
+		case time.Since(begun) > awaitCopy || !r.mayGetCopy(ctx, record):
+			return end, fmt.Errorf("%w: run %v has succeeded, but its result is no longer kept", ErrDropped, id)
+		case sleep.For(ctx, copyPause) != nil:
+			return end, context.Cause(ctx)
 		}
-		if !run.IsOver() { // Or else this registrar is behind.
-			return notEndedError(id)
-		}
-		end, err = r.readEnd(ctx, run)
-		return err
-	})
-	if err == nil && end.Run.State == journal.RunOK && end.NoResult {
-		err = fmt.Errorf("%w: run %v has succeeded, but its result is no longer kept", ErrDropped, id)
 	}
-	return end, err
 }
 
-// readEnd returns the end of run, which is over. Unlike other readers, it fails if it cannot tell whether the queue has
-// the result, and does without a node that is just leaving.
-func (r AfterReader) readEnd(ctx context.Context, run journal.Run) (End, error) {
+// readEnd returns the end of the run id. Unlike other readers, it fails if it cannot tell whether the queue has the result,
+// and does without a node that is just leaving.
+func (r AfterReader) readEnd(ctx context.Context, id identity.UUID) (End, error) {
+	run, err := r.Client.Find(ctx, id.String())
+	if err != nil {
+		return End{}, err
+	}
+	if !run.IsOver() { // Or else this registrar is behind.
+		return End{}, notEndedError(id)
+	}
 	a := Attacher{Node: r.Client.Node, Me: r.Client.Me, Room: r.Room}
 	end, err := a.Await(ctx, run, 0)
 	if err == nil {
-		return a.withKeptResult(ctx, end)
+		return a.withKeptResult(ctx, end, queue.AnswerTimeout)
 	}
-	if kept, _ := a.withKeptResult(ctx, End{Run: run, NoResult: true}); !kept.NoResult {
+	if kept, _ := a.withKeptResult(ctx, End{Run: run, NoResult: true}, queue.AnswerTimeout); !kept.NoResult {
 		return kept, nil
 	}
 	return end, err

@@ -83,7 +83,11 @@ func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader)
 		end, err = a.withResult(ctx, end)
 	}
 	if err == nil {
-		end, _ = a.withKeptResult(ctx, end) // Without it, the result stays missing.
+		limit := queue.AnswerTimeout
+		if v.NoFollow {
+			limit = glanceAtCopy
+		}
+		end, _ = a.withKeptResult(ctx, end, limit) // Without it, the result stays missing.
 	}
 	return end, err
 }

@@ -35,6 +35,9 @@ type Details struct {
 	Stack     string       `json:"stack,omitempty"`
 	Message   string       `json:"message,omitempty"` // The reason of a failure, if the run in a record lacks its end.
 	Log       *RecordedLog `json:"log,omitempty"`     // Only records have it.
+
+	// MayHaveCopy says that the node offers the result to the queue, because the record cannot hold it.
+	MayHaveCopy bool `json:"may_have_copy,omitempty"`
 }
 
 // A storedExit is a [job.Exit] in details.

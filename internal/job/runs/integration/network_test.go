@@ -35,6 +35,8 @@ type network struct {
 	stopIDs     func()       // Stops the answers about ids, which a registrar in a Go program lacks.
 	batchDoubt  atomic.Value // Why it may not know all batches.
 
+	isQueueFrozen atomic.Bool // The dispatcher gets no requests.
+
 	mu     sync.Mutex // Guards what follows.
 	buses  map[*cluster.Node]*transport.MemoryBus
 	dead   []identity.UUID
@@ -65,7 +67,7 @@ func (n *network) startHistory(files storage.Config) {
 	actors := func(is func(identity.ActorID) bool) []identity.ActorID { _, found := r.Match(is); return found }
 	h := history.Open(history.Config{
 		Store: files, Actors: actors, QueueFor: []string{"declared"},
-		Bus: bus, Self: history.Registrar{Name: "r", ID: identity.New()},
+		Bus: freezingBus{bus, &n.isQueueFrozen}, Self: history.Registrar{Name: "r", ID: identity.New()},
 		Group: func() history.Group { return history.Group{Size: 1, IsReady: true} },
 		Nodes: func() (map[identity.NodeID]bool, error) {
 			isAlive := make(map[identity.NodeID]bool)
@@ -94,6 +96,20 @@ func (n *network) startHistory(files storage.Config) {
 	n.stopIDs, err = runs.ServeIDs(bus, "", quick, find, batches.IDs{History: h}.Owns)
 	n.check(err)
 	n.stopHistory = sync.OnceFunc(func() { n.stopIDs(); stopBatches(); stop(); c.Close(); _ = h.Close() })
+}
+
+// A freezingBus drops the requests to the queue while that is frozen.
+type freezingBus struct {
+	*transport.MemoryBus
+	isFrozen *atomic.Bool
+}
+
+func (b freezingBus) Subscribe(subject, group string, handle func(subject, reply string, data []byte)) (func(), error) {
+	return b.MemoryBus.Subscribe(subject, group, func(subject, reply string, data []byte) {
+		if subject != queue.Subject("") || !b.isFrozen.Load() {
+			handle(subject, reply, data)
+		}
+	})
 }
 
 // A doubtingStore finds batches by another function.

@@ -32,7 +32,8 @@
 //	R19 Workers and their nodes only report facts. One function decides from them how an
 //	    attempt has ended, who has canceled it, and whether a retry may follow.
 //	R20 A result that is too large for the history is offered to the queue until that has it,
-//	    unless the run is private. If the offer at the stop fails, the notes get the result.
+//	    and again at the stop, unless the run is private. It stays in memory until the first
+//	    answer, within a bound. At the stop, the notes get it unless the queue has no use for it.
 //
 // # Inside
 //

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -108,11 +107,9 @@ func (m *Manager) conclude(r *run, o outcome) {
 	r.isDone = o.isDone
 	r.End = end
 	m.report(r)
+	m.holdResult(r)
 	m.outputs.finish(r.output, end.Result)
 	r.hadResult, r.Result = !job.IsEmpty(end.Result), nil // Only the cache holds the result, so that it can free it.
-	if r.hasUnsavedResult() {
-		chans.Signal(m.newResults)
-	}
 	// The run is over, so this only stops the countdown that cancels a run without readers.
 	m.resetUnattended(r)
 	if r.mayRetry() {
@@ -161,6 +158,7 @@ func (m *Manager) forget(r *run) {
 	m.retried = without(m.retried, r)
 	m.ended = without(m.ended, r)
 	m.outputs.remove(r.output)
+	m.forgetResult(r)
 }
 
 // without removes p from list, which has it at most once. That is cheap for the oldest element and for recent ones, so

@@ -72,6 +72,7 @@ type Manager struct {
 	retried   []*run                 // Those whose runs have waited again, oldest first. They are not in all.
 	stopCause error                  // That of CancelAll.
 	argBytes  int                    // Bytes of the arguments of runs whose work has not ended.
+	heldBytes int                    // Of large results that wait for the first answer of the queue.
 	outputs   outputCache
 	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
 	readers   int                         // The number of readers of all runs.

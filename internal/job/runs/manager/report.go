@@ -77,7 +77,9 @@ func (m *Manager) report(r *run) {
 	} else {
 		record.Result, record.Output = r.Result, r.output.lastFrames(withoutText)
 		size := r.output.length - r.output.textLength
-		r.fitsRecord = len(r.Result) <= journal.MaxRecordResult && frames == uint64(len(record.Output)) && size <= journal.MaxRecordOutput
+		d.MayHaveCopy = r.hasLargeResult()
+		fitsResult := len(r.Result) <= journal.MaxRecordResult || d.MayHaveCopy
+		r.fitsRecord = fitsResult && frames == uint64(len(record.Output)) && size <= journal.MaxRecordOutput
 	}
 	if d != (runs.Details{}) {
 		record.Details = d.Encode()

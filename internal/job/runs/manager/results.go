@@ -1,15 +1,16 @@
 package manager
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -17,76 +18,167 @@ import (
 // queued at any time, so the node keeps offering a result for as long as it has it.
 
 const (
-	// offerPause is the time before each offer. A step that has ended by then needs no copy.
-	offerPause = 2 * time.Second
+	offerPause = 2 * time.Second // Between two offers of a result.
+	// lastOfferTimeout is how long a stopping node waits for the needs before it writes its notes. Docker kills a
+	// container ten seconds after it has told it to stop.
+	lastOfferTimeout = 2 * time.Second
+	diskTimeout      = 10 * time.Second // How long a failing disk may put off the uploads.
 	// Limit (runs): Time in which a stopping node uploads the large results for which steps wait: {}. It leaves the rest in
 	// its state directory, and the next node there uploads them.
 	uploadTimeout = time.Minute
 )
 
-// hasUnsavedResult reports whether only this node has the result of r, and may pass it on. The manager's lock is held.
-func (r *run) hasUnsavedResult() bool {
-	if len(r.output.result) <= journal.MaxRecordResult || r.private || r.isResultKept {
-		return false
-	}
-	return cmp.Or(r.undecidedEnd, &r.End).Run.State == journal.RunOK
+// A largeResult is the state of a result that the node offers to the queue. The manager's lock guards it.
+type largeResult struct {
+	// held keeps the result until the queue has it or does not want it, because the cache may drop it at any time.
+	//
+	// Limit (runs): Large results that a node holds until the servers have answered: as much again as `limits.run_memory`,
+	// or a single larger one. A further one may be dropped, which the node logs as an error if a step waits for it.
+	held         []byte
+	need         queue.ResultNeed // The last one that was known.
+	isLogged     bool             // The log has said that the queue cannot keep it.
+	isWrittenOff bool             // It is dropped, and the queue has answered since.
 }
 
-// unsavedResults returns the runs with unsaved results for which selects returns true, and these results.
-func (m *Manager) unsavedResults(selects func(*run) bool) (all []*run, results []queue.Result) {
+// hasLargeResult reports whether r, which is just ending, has a result for the queue. The manager's lock is held.
+func (r *run) hasLargeResult() bool {
+	return len(r.Result) > journal.MaxRecordResult && !r.private && r.Run.State == journal.RunOK
+}
+
+// holdResult begins the offers if r, which is just ending, has a large result. m.mu is held.
+func (m *Manager) holdResult(r *run) {
+	if !r.hasLargeResult() {
+		return
+	}
+	r.large = new(largeResult)
+	if m.heldBytes == 0 || m.heldBytes+len(r.Result) <= m.limits.Memory {
+		r.large.held = r.Result
+		m.heldBytes += len(r.Result)
+	}
+	chans.Signal(m.newResults)
+}
+
+// release leaves l to the cache. m.mu is held.
+func (m *Manager) release(l *largeResult) {
+	m.heldBytes -= len(l.held)
+	l.held = nil
+}
+
+// forgetResult ends the offers of the result of r. m.mu is held.
+func (m *Manager) forgetResult(r *run) {
+	if r.large == nil {
+		return
+	}
+	if r.large.need == queue.ResultWanted && m.stopped.Err() == nil { // After the stop, the notes have it.
+		queue.Result{Run: r.id}.LogRefusal(m.log)
+	}
+	m.release(r.large)
+	r.large = nil
+}
+
+// largeResults returns the runs with large results for which selects returns true, and these results.
+func (m *Manager) largeResults(selects func(*run) bool) (all []*run, results []queue.Result) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.all {
-		if r.hasUnsavedResult() && selects(r) {
-			all, results = append(all, r), append(results, queue.Result{Run: r.id, Data: r.output.result})
+		if r.large == nil || r.large.isWrittenOff || !selects(r) {
+			continue
 		}
+		data := r.output.result
+		if data == nil {
+			data = r.large.held
+		}
+		all, results = append(all, r), append(results, queue.Result{Run: r.id, Data: data})
 	}
 	return all, results
 }
 
-// offerResults offers the unsaved results at intervals while there are any, until ctx is done.
-func (m *Manager) offerResults(ctx context.Context) {
-	for awaitSignal(ctx, m.newResults) {
-		for hasMore := true; hasMore && sleep.For(ctx, offerPause) == nil; {
-			offered, _ := m.saveResults(ctx) // The next offer repeats what has failed.
-			hasMore = offered > 0
+// noteNeeds records what the queue has said about the results of all. err is the error of that offer.
+func (m *Manager) noteNeeds(all []*run, results []queue.Result, needs []queue.ResultNeed, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i, r := range all {
+		l, need := r.large, needs[i]
+		if errors.Is(err, queue.ErrNoQueue) { // Then no step can wait.
+			need = queue.ResultUnneeded
+		}
+		if l == nil || need == queue.ResultUnknown {
+			continue
+		}
+		l.need, l.isWrittenOff = need, results[i].Data == nil
+		if !need.IsOpen() {
+			m.release(l)
+		}
+		if need == queue.ResultRefused && !l.isLogged {
+			l.isLogged = true
+			results[i].LogRefusal(m.log)
 		}
 	}
 }
 
-// saveResults offers all unsaved results, and returns their number. After an error, the queue may lack some that it wants.
-func (m *Manager) saveResults(ctx context.Context) (offered int, _ error) {
-	all, results := m.unsavedResults(func(*run) bool { return true })
-	needs, err := m.dispatcher.KeepResults(ctx, m.node.ID().Node, results)
-	for i, r := range all {
-		m.mu.Lock()
-		isNews := needs[i] == queue.ResultRefused && !r.isResultRefused
-		r.isResultRefused = r.isResultRefused || isNews
-		r.isResultKept = r.isResultKept || needs[i] == queue.ResultKept
-		m.mu.Unlock()
-		if isNews {
-			// Log: A step waits for the result of `run`, which has `bytes` and exceeds the [limits](limits.md#runs) of the queue. The
-			// step fails if it reads the result after this node has stopped. Raise `--history-size`, or return an address instead.
-			m.log.Error("result is too large to keep for its step", slog.String("run", r.id.String()), slog.Int("bytes", len(results[i].Data)))
+// offerResults offers each large result at once, and then at intervals until the queue has it, or ctx is done.
+func (m *Manager) offerResults(ctx context.Context) {
+	var again <-chan time.Time
+	for {
+		select {
+		case <-m.newResults:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+		again = nil
+		offered, _ := m.saveResults(ctx, func(r *run) bool { return r.large.need != queue.ResultKept })
+		if offered > 0 { // The next offer also repeats what has failed.
+			again = time.After(offerPause)
 		}
 	}
+}
+
+// saveResults offers the selected results, uploads the wanted ones, and returns the number of all.
+func (m *Manager) saveResults(ctx context.Context, selects func(*run) bool) (offered int, _ error) {
+	all, results := m.largeResults(selects)
+	needs, err := m.dispatcher.KeepResults(ctx, m.node.ID().Node, results)
+	m.noteNeeds(all, results, needs, err)
 	return len(all), err
 }
 
-// leaveResults makes the last offer of a stopping node. If that fails, the results go into the notes, because nobody knows
-// which of them are needed.
+// noteResults briefly offers all results of a stopping node, and writes those to the notes that the queue may need. That
+// includes kept ones, whose copies a dispatcher of release 0.6.0 removes. It returns the runs of those results.
+func (m *Manager) noteResults(ctx context.Context) (noted []*run) {
+	all, results := m.largeResults(func(*run) bool { return true })
+	asking, stop := lag.WithTimeout(ctx, lastOfferTimeout)
+	defer stop()
+	needs, err := m.dispatcher.NeedsOf(asking, m.node.ID().Node, results)
+	m.noteNeeds(all, results, needs, err)
+	var left []queue.Result
+	for i, r := range all {
+		// Only a run from the queue proves that the cluster has a queue, without which the notes would pile up.
+		mayBeNeeded := needs[i] == queue.ResultWanted || needs[i] == queue.ResultUnknown && r.assignment != nil
+		if mayBeNeeded && results[i].Data != nil {
+			noted, left = append(noted, r), append(left, results[i])
+		}
+	}
+	writing, stop := context.WithTimeout(ctx, diskTimeout)
+	defer stop()
+	m.outbox.notes.LeaveResults(writing, left)
+	return noted
+}
+
+// leaveResults saves the results of a stopping node: first in its notes, and then in the queue if that wants them.
 func (m *Manager) leaveResults() {
 	ctx, stop := context.WithTimeout(context.Background(), uploadTimeout)
 	defer stop()
-	_, err := m.saveResults(ctx)
+	noted := m.noteResults(ctx)
+	isWanted := func(r *run) bool { return r.large.need == queue.ResultWanted }
+	wanted, _ := m.largeResults(isWanted)
+	_, err := m.saveResults(ctx, isWanted)
 	// The uploads of other nodes may take the room for a moment.
 	for errors.Is(err, cluster.ErrBusy) && sleep.For(ctx, offerPause) == nil {
-		_, err = m.saveResults(ctx)
+		_, err = m.saveResults(ctx, isWanted)
 	}
-	if err == nil {
-		return
+	rest, _ := m.largeResults(isWanted)
+	hasUnknown := slices.ContainsFunc(noted, func(r *run) bool { return !slices.Contains(wanted, r) })
+	if len(rest) == 0 && !hasUnknown {
+		m.outbox.notes.LeaveResults(ctx, nil)
 	}
-	// Only a run from the queue proves that the cluster has a queue, without which the notes would pile up.
-	_, results := m.unsavedResults(func(r *run) bool { return r.assignment != nil })
-	m.outbox.notes.LeaveResults(results)
 }

@@ -74,13 +74,12 @@ type run struct {
 	output     *output
 	progress   *journal.Progress // What readers get. It follows Run.Progress.
 	hadResult  bool              // The work returned a result, which the cache may have dropped since.
-	fitsRecord bool              // Its last record has all of its result and output.
+	fitsRecord bool              // Its last record has all of its output, and its result unless that is large.
 	isRead     bool              // A reader has got its result and output, or it has neither.
 	changed    chan struct{}     // Closed at the next frame, or at the end; nil if no reader waits.
 	timer      *time.Timer       // Forgets the run after its end.
 
-	isResultKept    bool // The queue has a copy of its large result.
-	isResultRefused bool // The log has said that the queue cannot keep that.
+	large *largeResult // Nil unless its result is for the queue.
 }
 
 // transition applies the event e to the state of r, and reports whether the state changed. In the state assigned, a run

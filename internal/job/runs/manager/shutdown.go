@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
@@ -39,6 +40,12 @@ func (m *Manager) Drain(ctx context.Context) error {
 	concluding, stopConcluding := context.WithTimeout(ctx, concludeTimeout)
 	defer stopConcluding()
 	m.await(concluding, func() bool { return m.hasNone(func(r *run) bool { return !r.state.isFinal() }) })
+	m.mu.Lock()
+	mustWait := slices.ContainsFunc(m.ended, m.holdsUpDrain)
+	m.mu.Unlock()
+	if mustWait { // The node may be killed meanwhile.
+		m.noteResults(ctx)
+	}
 	// Wait for the dispatcher to confirm the runs that ended, and the unstarted ones that this node gave back to the
 	// queue. They would otherwise count as lost.
 	returning, stop := context.WithTimeout(ctx, keepUnread)
@@ -63,6 +70,10 @@ func (m *Manager) holdsUpDrain(r *run) bool {
 	// Nothing is lost once a client has read the result and the output. Clients get keepUnread to do so.
 	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
 		return false
+	}
+	// Readers fall back on the copy of a large result.
+	if r.large != nil && r.large.need != queue.ResultKept {
+		return true
 	}
 	// The history record is too small for the output, or the journal has yet to deliver it, or the dispatcher has yet
 	// to confirm the end.

@@ -170,7 +170,7 @@ func statCurrent(disk *os.File) (fs.FileInfo, error) {
 func (c *content) leftAt(here provenance.Provenance) *Left {
 	left := &Left{Author: c.Author, Fate: provenance.FateOf(c.Provenance, here), Begun: make(map[identity.UUID]*journal.RunRecord)}
 	left.Requeues = make(map[identity.UUID]*queue.Requeue)
-	left.Results = c.results
+	left.Results = c.Results
 	if c.hasStopped {
 		left.Fate = provenance.Exited
 	}
@@ -203,12 +203,15 @@ func (d *Dir) warn(left *Left, isDamaged bool) {
 	}
 }
 
+// Age returns how long ago the file was last changed.
+func (l *Left) Age() time.Duration { return time.Since(l.changed) }
+
 // Discard removes the file in which an earlier node recorded the starts and ends of its runs. It is called once the
 // store has all that the file shows. A file that may belong to another machine or cluster stays for 30 days after its
 // last change, because it may still be needed there.
 func (l *Left) Discard() error {
 	// The fate of that node is Unknown if the file may be a copy, or from another machine.
-	if (l.Fate == provenance.Unknown || l.MayBeOfOtherCluster) && time.Since(l.changed) < keepForeign {
+	if (l.Fate == provenance.Unknown || l.MayBeOfOtherCluster) && l.Age() < keepForeign {
 		return nil
 	}
 	return remove(l.path)

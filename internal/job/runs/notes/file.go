@@ -2,6 +2,8 @@ package notes
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
@@ -24,6 +26,7 @@ type File struct {
 	stop      context.CancelFunc
 	wg        sync.WaitGroup
 	length    int64 // Of the file on disk. It belongs to the goroutine that writes.
+	head      int64 // The part of length that results take.
 
 	mu          sync.Mutex               // Guards what follows. It is not held during I/O.
 	disk        *os.File                 // Nil until a file could be made. Only the goroutine that writes changes it.
@@ -36,7 +39,9 @@ type File struct {
 	syncDue     map[identity.UUID]uint64 // By run, the number of a recent note that must be synced.
 	written     uint64                   // How many are written, or are known to be missing from a file that says so.
 	synced      uint64                   // How many are synced.
-	results     []queue.Result           // For the note of an orderly stop.
+	results     []queue.Result           // For the header.
+	lastResults uint64                   // How often there were new ones.
+	keptResults uint64                   // The value of lastResults that the file on disk has.
 	failure     error                    // Why the file must be written anew, or nil.
 	changed     chan struct{}            // Closed when written, synced or failure changes. Nil while nobody waits.
 }
@@ -79,13 +84,29 @@ func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}
 // power cut does not turn a refused run into a lost one.
 func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
 
-// LeaveResults makes the note of an orderly stop have results, which the queue may need and has not got.
-func (f *File) LeaveResults(results []queue.Result) {
-	if f != nil {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.results = results
+// LeaveResults replaces the results, which the queue may need and has not got. It waits until they would outlast a power
+// cut, or ctx is done. The disk may keep earlier ones if there are none now.
+func (f *File) LeaveResults(ctx context.Context, results []queue.Result) {
+	if f == nil {
+		return
 	}
+	f.mu.Lock()
+	if len(results) > 0 {
+		f.lastResults++
+	}
+	f.results = results
+	f.mu.Unlock()
+	chans.Signal(f.mustWrite)
+	_ = f.await(ctx, func() bool { return f.hasResults() || f.failure != nil }) // Close tries again.
+}
+
+// hasResults reports whether the disk has the current results. f.mu is held.
+func (f *File) hasResults() bool { return len(f.results) == 0 || f.keptResults == f.lastResults }
+
+func (f *File) lacksResults() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.hasResults()
 }
 
 // add queues n, a note of a run's state for crash recovery, for writing without waiting. It replaces the run's earlier
@@ -232,12 +253,15 @@ func (f *File) Close(p Parting) error {
 	}
 	if p == Stopped {
 		// This note tells the next start that all work has ended, though its results may not have been reported.
-		f.add(note{Kind: stopped, Results: f.results, needsSync: true})
+		f.add(note{Kind: stopped})
 	}
 	f.write()
 	f.sync()
-	if f.failed() != nil {
+	if f.failed() != nil || f.lacksResults() {
 		f.rewrite()
+	}
+	if f.lacksResults() {
+		return errors.Join(f.failed(), fmt.Errorf("cannot write large results to %s, so the steps that wait for them may fail; check the disk", f.path))
 	}
 	return f.failed()
 }

@@ -34,6 +34,9 @@ type header struct {
 	Realm      string                `cbor:"2,keyasint,omitempty"`
 	Provenance provenance.Provenance `cbor:"3,keyasint"`
 	Cluster    string                `cbor:"4,keyasint,omitempty"`
+	// Results are too large for their records, and steps may wait for them. Release 0.6.0 would take a new kind of note
+	// for damage.
+	Results []queue.Result `cbor:"5,keyasint,omitempty"`
 }
 
 // A note replaces all earlier ones about its run.
@@ -43,8 +46,6 @@ type note struct {
 	Record *journal.RunRecord `cbor:"3,keyasint,omitempty"`
 	// Requeue belongs to a Record with a snooze. The store may no longer have the request of that run.
 	Requeue *queue.Requeue `cbor:"4,keyasint,omitempty"`
-	// Results are too large for their records, and steps may wait for them. Only the kind stopped has some.
-	Results []queue.Result `cbor:"5,keyasint,omitempty"`
 
 	needsSync bool // Even without a record.
 }
@@ -87,7 +88,6 @@ func cutFrame(data []byte, v any) (rest []byte, ok bool) {
 type content struct {
 	header
 	runs       map[identity.UUID]note // Those that are not forgotten.
-	results    []queue.Result
 	hasStopped bool
 	isDamaged  bool
 }
@@ -125,7 +125,7 @@ func (c *content) apply(n note) bool {
 		delete(c.runs, n.Run)
 	// The author of the file shut down in order.
 	case n.Kind == stopped:
-		c.hasStopped, c.results = true, n.Results
+		c.hasStopped = true
 	default:
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/trust/provenance"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -271,5 +272,16 @@ func TestDefaultPath_keepsOnlyWhatMayBeNeeded(t *testing.T) {
 		if _, err := os.Stat(files[name].dir.cfg.Path); (err == nil) != want {
 			t.Errorf("%s: got %v, want it to stay: %v", name, err, want)
 		}
+	}
+}
+
+func TestFile_hasResultsBeforeItIsClosed(t *testing.T) {
+	t.Parallel()
+	path := t.TempDir()
+	f := create(dirAt(path))
+	f.LeaveResults(t.Context(), []queue.Result{{Run: identity.New(), Data: make([]byte, 2*slack)}})
+	f.crash()
+	if left := only(t, dirAt(path)); len(left.Results) != 1 || f.needsRewrite() {
+		t.Errorf("the notes have %d results, and need a rewrite: %t", len(left.Results), f.needsRewrite())
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 const (
@@ -47,8 +48,10 @@ func (f *File) writeAll(ctx context.Context) {
 	}
 }
 
-// needsRewrite reports whether the file lacks notes after a failure, or consists mostly of outdated ones.
-func (f *File) needsRewrite() bool { return f.failed() != nil || f.length > 2*int64(f.Size())+slack }
+// needsRewrite reports whether the file lacks results, lacks notes after a failure, or consists mostly of outdated ones.
+func (f *File) needsRewrite() bool {
+	return f.failed() != nil || f.lacksResults() || f.length-f.head > 2*int64(f.Size())+slack
+}
 
 // write appends the pending notes, which record the starts and ends of runs, and wakes those who wait for them. If
 // writing fails, it marks the file as incomplete, so that the node's next process does not take a missing note for a
@@ -153,8 +156,9 @@ func (f *File) rewrite() bool {
 	// Notes are numbered in order. The new file includes the effect of those up to the number taken, so the first
 	// covered bytes of f.pending no longer need to be written.
 	taken, covered := f.lastAdded, len(f.pending)
+	results, lastResults := f.results, f.lastResults
 	f.mu.Unlock()
-	disk, length, err := f.install(frames)
+	disk, length, err := f.install(frames, results)
 	if err != nil {
 		// This loses notes only if there is no old file that stays in use.
 		if f.disk == nil {
@@ -171,8 +175,12 @@ func (f *File) rewrite() bool {
 		f.dir.log.Info("runs are noted again", slog.String("file", f.path))
 	}
 	old := f.disk
-	f.length = length
+	f.length, f.head = length, 0
+	for _, r := range results {
+		f.head += int64(len(r.Data))
+	}
 	f.updateAndWake(func() {
+		f.keptResults = lastResults
 		f.disk, f.failure = disk, err
 		f.written, f.synced = taken, taken
 		f.pending = f.pending[covered:]
@@ -184,7 +192,7 @@ func (f *File) rewrite() bool {
 // install writes a header and frames, the encoded records of runs, to a temporary file, and renames that to f.path. The
 // file is locked and synced first, so that other nodes never see it unlocked or incomplete. In a directory that the
 // user chose, install also reserves room, so that running work can still be recorded when the disk is full.
-func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error) {
+func (f *File) install(frames [][]byte, results []queue.Result) (disk *os.File, length int64, err error) {
 	if err := os.MkdirAll(f.dir.cfg.Path, 0o700); err != nil {
 		return nil, 0, err
 	}
@@ -195,7 +203,8 @@ func (f *File) install(frames [][]byte) (disk *os.File, length int64, err error)
 	// The header records the machine, the boot, the file's identity and whether locking works. A reader needs these to
 	// tell a crash from a copy of the file.
 	here := f.dir.provenanceOf(disk, statedir.LockFile(disk) == nil)
-	first := [][]byte{[]byte(magic), frameOf(header{Author: f.author, Realm: f.dir.cfg.Realm, Cluster: f.dir.cfg.Cluster, Provenance: here})}
+	h := header{Author: f.author, Realm: f.dir.cfg.Realm, Cluster: f.dir.cfg.Cluster, Provenance: here, Results: results}
+	first := [][]byte{[]byte(magic), frameOf(h)}
 	w := bufio.NewWriter(disk)
 	for _, frame := range slices.Concat(first, frames) {
 		_, _ = w.Write(frame) // Flush returns the error.

@@ -36,10 +36,50 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		return nil
 	}
 	// The results come first, because an end lets the steps begin that read them.
-	if _, err := q.KeepResults(ctx, p.Node, p.Results); err != nil {
+	if err := s.deliverResults(ctx, q, p); err != nil {
 		return fmt.Errorf("deliver its large results: %w", err)
 	}
-	p.Results = nil
+	if !p.areRunsSettled {
+		if err := s.settleRuns(ctx, q, self, p); err != nil {
+			return err
+		}
+		p.areRunsSettled = true
+	}
+	if len(p.Results) > 0 {
+		return errOldServers
+	}
+	// After a reboot, the notes prove that the processes are gone.
+	if !errors.Is(p.killErr, process.ErrCannotTell) {
+		s.discard(p)
+	}
+	return nil
+}
+
+var errOldServers = errors.New("a server of release 0.6.0 keeps the queue from taking its large results; upgrade all servers")
+
+// deliverResults offers the results of p, and leaves those in p.Results whose need is still unknown.
+func (s *Successor) deliverResults(ctx context.Context, q *queue.Client, p *predecessor) error {
+	needs, err := q.KeepResults(ctx, p.Node, p.Results)
+	var rest []queue.Result
+	for i, r := range p.Results {
+		if needs[i] == queue.ResultRefused {
+			r.LogRefusal(s.log)
+		} else if needs[i].IsOpen() {
+			rest = append(rest, r)
+		}
+	}
+	p.Results = rest
+	if err == nil && len(rest) > 0 && p.Age() > awaitUpgrade {
+		// Log: A server has stayed at release 0.6.0 for a day, so the node has given up these large `results` of its
+		// predecessor `node`. Steps that read them fail.
+		s.log.Error("large results of an earlier node are dropped", slog.String("node", p.Node.String()), slog.Int("results", len(rest)))
+		p.Results = nil
+	}
+	return err
+}
+
+// settleRuns is the part of settle that follows the results, apart from removing the notes.
+func (s *Successor) settleRuns(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
 	stored, err := q.StoreEnds(ctx, p.Node, p.Ends[p.delivered:], p.Requeues)
 	p.delivered += stored
 	if err != nil {
@@ -47,7 +87,6 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 	}
 	// The notes do not prove that p is dead.
 	if p.Fate == provenance.Unknown {
-		s.discard(p)
 		return nil
 	}
 	if err := p.returnUnbegun(ctx, q); err != nil {
@@ -119,15 +158,13 @@ func (p *predecessor) returnUnbegun(ctx context.Context, q *queue.Client) error 
 	return nil
 }
 
-// reportGone declares p, an earlier instance of the node, dead, which makes its unfinished runs lost. It then removes
-// the file in which p recorded its runs. If p still answers after what seemed a reboot, this machine is a clone of p's,
-// and only the file is removed.
+// reportGone declares p, an earlier instance of the node, dead, which makes its unfinished runs lost. If p still answers
+// after what seemed a reboot, this machine is a clone of p's, and nothing is reported.
 func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identity.NodeID, p *predecessor) error {
 	lost, err := q.ReportGone(ctx, queue.Gone{Node: p.Node, By: self})
 	if queue.IsRefused(err, queue.StillAnswers) && p.Fate == provenance.Rebooted {
 		// Log: The `node` in this machine's notes still answers, so the disk is a clone. The node drops these notes.
 		s.log.Warn("this machine is a clone of another", slog.String("node", p.Node.String()))
-		s.discard(p)
 		return nil
 	}
 	if err == nil {
@@ -141,7 +178,6 @@ func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identi
 	// `lost`.
 	s.log.Info("settled the runs of an earlier node", slog.String("node", p.Node.String()),
 		slog.Int("ends", p.delivered), slog.Int("returned", p.returned), slog.Int("lost", lost))
-	s.discard(p)
 	return nil
 }
 

@@ -46,6 +46,8 @@ const (
 	killTimeout = 5 * time.Second
 	// roundPause is the pause between attempts, and between looks for nodes that have died beside this one.
 	roundPause = 2 * time.Second
+	// awaitUpgrade is how long notes stay for their large results while a server is too old for these.
+	awaitUpgrade = 24 * time.Hour
 )
 
 // A Successor settles the notes of one directory. It is not safe for concurrent use.
@@ -64,6 +66,8 @@ type predecessor struct {
 	delivered     int   // How many of Ends the store has.
 	returned      int
 	isLogged      bool // A failure to settle it has been logged.
+
+	areRunsSettled bool // Only its large results may be left to deliver.
 }
 
 // Begin reads the notes in the directory of cfg, and kills what their authors have left. It must be called before

@@ -35,6 +35,8 @@ type scene struct {
 	level   int
 	refusal queue.Refusal // Of a Gone.
 	killErr error
+	needs   []queue.ResultNeed // Nil is the answer of release 0.6.0.
+	log     *slog.Logger
 
 	realm, cluster string       // Of the successor.
 	stored         *journal.Run // What the store says about run 1.
@@ -46,7 +48,7 @@ const allSteps = "kill, ok 1, return 3, gone, lost 4"
 
 func inScene(t *testing.T, test func(s *scene)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &scene{t: t, path: t.TempDir(), answers: 1000, level: queue.Level}
+		s := &scene{t: t, path: t.TempDir(), answers: 1000, level: queue.Level, log: quiet}
 		f := Begin(t.Context(), notes.Config{Path: s.path}, quiet).CreateNotes(crashed)
 		f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}}, nil)
 		f.Begin(identity.UUID{2}, nil)
@@ -73,6 +75,7 @@ func (s *scene) Request(_ context.Context, _ string, data []byte) ([]byte, error
 		}
 	case *queue.OfferResults:
 		s.steps = append(s.steps, fmt.Sprint("offer ", r.Copies[0].Run[0]))
+		a.Needs = s.needs
 	case *queue.Gone:
 		s.answers--
 		s.steps, a.Refusal = append(s.steps, "gone"), s.refusal
@@ -97,7 +100,7 @@ func (s *scene) succeed(change ...func(*predecessor)) string {
 	s.steps = nil
 	ctx, stop := context.WithTimeout(s.t.Context(), time.Minute)
 	defer stop()
-	next := &Successor{dir: notes.In(notes.Config{Path: s.path, Realm: s.realm, Cluster: s.cluster}, quiet), log: quiet}
+	next := &Successor{dir: notes.In(notes.Config{Path: s.path, Realm: s.realm, Cluster: s.cluster}, quiet), log: s.log}
 	next.kill = func(context.Context, string) (int, error) {
 		s.steps = append(s.steps, "kill")
 		return 0, s.killErr
@@ -219,8 +222,15 @@ func TestSuccessor_offersLargeResultsBeforeTheEnds(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.stoppedAfter(func(f *notes.File) {
 			f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}}, nil)
-			f.LeaveResults([]queue.Result{{Run: identity.UUID{1}, Data: []byte("large")}})
+			f.LeaveResults(s.t.Context(), []queue.Result{{Run: identity.UUID{1}, Data: []byte("large")}})
 		})
+		s.takes("offer 1, ok 1, return 3, gone, offer 1") // The notes stay for a dispatcher that knows the offer.
+		var logged strings.Builder
+		s.needs, s.log = []queue.ResultNeed{queue.ResultRefused}, slog.New(slog.NewTextHandler(&logged, nil))
 		s.takes("offer 1, ok 1, return 3, gone")
+		s.takes("")
+		if !strings.Contains(logged.String(), `level=ERROR msg="result is too large`) {
+			t.Errorf("the log lacks the refusal: %s", &logged)
+		}
 	})
 }
