@@ -32,10 +32,12 @@ type weekLedger struct {
 
 func readWeekLedger(text string) weekLedger {
 	l := weekLedger{done: make(map[string]bool), repeats: make(map[string]int), ticks: make(map[string]int), openTicks: make(map[string]bool)}
-	latest, stopped, fate := make(map[string]*weekAttempt), make(map[string]bool), make(map[string]string)
+	latest := make(map[string]*weekAttempt) // By run.
+	stopped := make(map[string]bool)        // By run.
+	fate := make(map[string]string)         // By process: "stop" or "crash".
 	for line := range strings.Lines(text) {
 		var event, process, run, detail string
-		_, _ = fmt.Sscan(line, &event, &process, &run, &detail) // A line that is being written lacks nothing for long.
+		_, _ = fmt.Sscan(line, &event, &process, &run, &detail) // A damaged line has no known event.
 		switch event {
 		case "overlap":
 			l.faults = append(l.faults, fmt.Sprintf("an attempt of %s on %s overlaps another", run, process))

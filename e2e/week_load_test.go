@@ -192,7 +192,8 @@ func (l *weekLoad) pressStop(ctx context.Context, job *weekJob, r *rand.Rand) {
 
 // queueChain queues a run with a result of that size, a delayed run, and a step that reads the results of both.
 func (l *weekLoad) queueChain(site string, size, delayMS int) {
-	first, later, step := weekRequest{Function: "mail"}, weekRequest{Function: "mail", DelayMS: delayMS}, weekRequest{Function: "mail"}
+	first, step := weekRequest{Function: "mail"}, weekRequest{Function: "mail"}
+	later := weekRequest{Function: "mail", DelayMS: delayMS}
 	first.Order.Task = weekTask{Size: size, WorkMS: 100}
 	step.Order.Task.Reads = size
 	for _, asked := range []weekRequest{first, later} {
