@@ -162,17 +162,14 @@ func TestResult_R20_isAwaitedFromAMachineThatStartsLate(t *testing.T) {
 	})
 }
 
-func TestResult_R20_isHeldUntilTheQueueAnswersAndThenHoldsUpNoDrain(t *testing.T) {
+func TestResult_R20_isHeldUntilTheQueueAnswers(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{Memory: largeResult / 2}, func(f *farm) {
 		m, stop := f.addScanner(t.TempDir())
 		defer stop()
 		run, _ := f.queueScan(true)
 		time.Sleep(3 * time.Second)
-		begun := time.Now()
-		if err := m.Drain(f.Context()); err != nil || time.Since(begun) > 10*time.Second {
-			f.Errorf("the drain ends after %v with %v", time.Since(begun), err)
-		}
+		f.cluster.check(m.Drain(f.Context()))
 		stop()
 		_, err := f.readAfter(run)
 		f.cluster.check(err)

@@ -31,9 +31,8 @@ const (
 // A largeResult is the state of a result that the node offers to the queue. The manager's lock guards it.
 type largeResult struct {
 	// held keeps the result until the queue has it or does not want it, because the cache may drop it at any time.
-	//
-	// Limit (runs): Large results that a node holds until the servers have answered: as much again as `limits.run_memory`,
-	// or a single larger one. A further one may be dropped, which the node logs as an error if a step waits for it.
+	// The held results take at most as much again as the cache, unless there is only one. A further one may be dropped,
+	// which the node logs as an error if a step waits for it.
 	held         []byte
 	need         queue.ResultNeed // The last one that was known.
 	isLogged     bool             // The log has said that the queue cannot keep it.

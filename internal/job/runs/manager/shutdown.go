@@ -11,7 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
@@ -71,8 +70,8 @@ func (m *Manager) holdsUpDrain(r *run) bool {
 	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
 		return false
 	}
-	// Readers fall back on the copy of a large result.
-	if r.large != nil && r.large.need != queue.ResultKept {
+	// The servers may have a copy of a large result, but the programs of release 0.6.0 cannot read that.
+	if r.large != nil {
 		return true
 	}
 	// The history record is too small for the output, or the journal has yet to deliver it, or the dispatcher has yet
