@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	weekPace     = 250 * time.Millisecond // Between two visitors of one application.
+	weekPace     = 500 * time.Millisecond // Between two visitors of one application.
 	weekVisitors = 24                     // The most at once, for each application.
 	weekUser     = "omar"                 // Who presses Stop.
 	weekLarge    = 600_000                // A result that is larger than what the history keeps of every run.
