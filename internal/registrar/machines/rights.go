@@ -81,18 +81,26 @@ func never([]byte) bool { return false }
 // It drops the question why runs wait, whose answer would reveal the ids of other runs. Nodes also ask for any one run,
 // only to learn which nodes keep runs; that query gets a filter that matches no run.
 func narrowed(topic string, data []byte) []byte {
-	var q historyQuestion
-	if topic != "history" || queue.Unmarshal(data, &q) != nil || q.Runs == nil {
-		return nil
+	switch topic {
+	case "history":
+		if q := decodeOrZero[historyQuestion](data); q.Runs != nil && narrow(q.Runs) && allowsHistory(&q) {
+			return queue.Marshal(q)
+		}
+	case "runs": // Nodes ask there while a registrar that has just started does not serve its history yet.
+		if q := decodeOrZero[journal.RunQuery](data); narrow(&q) {
+			return queue.Marshal(q)
+		}
 	}
-	q.Runs.Waits = false
-	if *q.Runs == (journal.RunQuery{Limit: 1}) {
-		q.Runs.Batch = identity.New() // No run has this batch.
+	return nil
+}
+
+// narrow changes q as narrowed says, and reports whether a machine may then ask it.
+func narrow(q *journal.RunQuery) bool {
+	q.Waits = false
+	if *q == (journal.RunQuery{Limit: 1}) {
+		q.Batch = identity.New() // No run has this batch.
 	}
-	if !allowsHistory(&q) {
-		return nil
-	}
-	return queue.Marshal(q)
+	return allowsRuns(q)
 }
 
 // decoded returns a function that applies allows to an encoded question.
