@@ -206,6 +206,16 @@ func (l *weekLoad) queueChain(site string, size, delayMS int) {
 	l.queue(site, step)
 }
 
+// queueCharges queues, for each application, that many charges with a coupon. Each begins a second after the one before.
+func (l *weekLoad) queueCharges(count int, t weekTask) {
+	for i := range count {
+		asked := weekRequest{Function: "charge", DelayMS: 1000 * i}
+		asked.Order.Task, asked.Order.Coupon = t, "spring"
+		l.queue(weekCopy, asked)
+		l.queue(weekWeb, asked)
+	}
+}
+
 // queueLongWork queues work that takes longer than a drain may: steps that wait for large results, and long jobs. It
 // queues enough for each process to get some.
 func (l *weekLoad) queueLongWork() {

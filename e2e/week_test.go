@@ -161,6 +161,7 @@ func (w *week) deploy(to weekVersion, meanwhile func(first []*weekProcess)) {
 func (w *week) rollBack() {
 	w.deploy(w.added(), func(first []*weekProcess) {
 		time.Sleep(2 * time.Second)
+		w.load.queueCharges(6, weekTask{})
 		for _, p := range first {
 			w.replace(p, w.version)
 		}
@@ -213,6 +214,8 @@ func (w *week) scale() {
 
 // restartAll stops the servers before the others, after them, or together with them. It starts all at once.
 func (w *week) restartAll() {
+	w.load.queueCharges(1, weekTask{WorkMS: 3000, Snoozes: 1}) // They snooze during the stop.
+	time.Sleep(500 * time.Millisecond)
 	all := w.all()
 	servers := slices.DeleteFunc(slices.Clone(all), func(p *weekProcess) bool { return !p.hasServer })
 	others := slices.DeleteFunc(slices.Clone(all), func(p *weekProcess) bool { return p.hasServer })
