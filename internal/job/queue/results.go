@@ -17,7 +17,7 @@ import (
 
 // MaxKeptResult is the size of the largest result that the queue keeps, as JSON.
 //
-// Limit (runs): Result that the queue keeps for a waiting step: {bytes}, and a quarter of the history for all such results.
+// Limit (runs): Result that the queue keeps for a waiting step: {bytes}, and an eighth of the history for all such results.
 // Its node logs an error, and the step can read the result only while that node has it. Setting: `--history-size`.
 const MaxKeptResult = 128 << 20
 

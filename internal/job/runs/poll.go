@@ -31,5 +31,5 @@ func (c Client) needsNode(ctx context.Context, run *journal.Run) bool {
 		return false
 	}
 	record, err := c.Record(ctx, *run)
-	return err != nil || record.NoResult
+	return err != nil || record.NoResult || record.Partial
 }

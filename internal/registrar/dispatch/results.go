@@ -18,7 +18,7 @@ const (
 	// keepSpare is how long after its upload a result may stay without an open step, so that a failed step can be retried
 	// by hand. Such results go sooner if all results take more than an eighth of their room.
 	keepSpare = 24 * time.Hour
-	// keepFresh is how long they stay even then. A draining node does not wait for the readers of a kept result.
+	// keepFresh is how long they stay even then, for a reader that has just learned of the copy.
 	keepFresh = 2 * time.Minute
 	// keepDoubtful is how long a result stays for which a step only may wait.
 	keepDoubtful = 7 * keepSpare
@@ -115,10 +115,11 @@ func (rt *resultTable) unkeptFor(waiters []queue.Waiter) map[identity.UUID]ident
 	return unkept
 }
 
-// room returns how many bytes all results may take: the quarter of the history that waiting runs cannot have.
+// room returns how many bytes all results may take: an eighth of the history. Waiting runs may take three quarters, and
+// ended runs need the rest.
 func (rt *resultTable) room() int64 {
 	forRuns, _ := rt.cfg.Room()
-	return forRuns / 3
+	return forRuns / 6
 }
 
 // hasOldServer reports whether a server is known to be too old for the notes of results. One that has not been heard

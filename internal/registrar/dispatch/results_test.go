@@ -88,7 +88,7 @@ func TestResult_Q37NeedsRoomAndItsOwnNode(t *testing.T) {
 		w.pass(expireEvery)
 		w.keepsResult(first.Run, true) // The step may be retried by hand.
 		step = w.add(after(first.Run, queue.Plan{}))
-		w.room = 3 * (entryCost + 100) // For one result.
+		w.room = 6 * (entryCost + 100) // For one result.
 		w.offers(second, queue.ResultRefused)
 		w.ask(cancels(step))
 		w.offers(second, queue.ResultKept)
@@ -106,6 +106,7 @@ func (w *world) awaited(a identity.ActorID) queue.ResultCopy {
 
 func TestResult_Q37TakesNoRoomOfRuns(t *testing.T) {
 	inWorld(t, func(w *world) {
+		w.room = 2 << 30 // More than maxLoose parts fit.
 		c := w.awaited(w.join("a", "job"))
 		before := w.queueState.bytes()
 		w.offers(c, queue.ResultKept)
@@ -148,7 +149,7 @@ func TestResult_Q37GivesWayIfItOnlyMayBeAwaited(t *testing.T) {
 		}
 		w.add(after(last.Run, queue.Plan{}))
 		w.offers(unread, queue.ResultKept)
-		w.room = 3 * (entryCost + 100) // For one result.
+		w.room = 6 * (entryCost + 100) // For one result.
 		w.offers(last, queue.ResultKept)
 		w.keepsResult(unread.Run, false)
 		w.offers(unread, queue.ResultUnneeded)

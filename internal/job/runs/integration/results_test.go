@@ -62,7 +62,7 @@ func TestResult_R20_outlastsItsNodeIfAStepWaits(t *testing.T) {
 	for name, leave := range map[string]func(f *farm, m *machine, stop func()){
 		"stop at once": func(_ *farm, _ *machine, stop func()) { stop() },
 		"crash later": func(f *farm, m *machine, _ func()) {
-			time.Sleep(10 * time.Second)
+			time.Sleep(20 * time.Second) // An old result is offered less often.
 			f.cluster.Kill(m.node)
 		},
 		"stop without servers": func(f *farm, m *machine, stop func()) {

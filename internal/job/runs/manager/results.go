@@ -18,7 +18,11 @@ import (
 // queued at any time, so the node keeps offering a result for as long as it has it.
 
 const (
-	offerPause = 2 * time.Second // Between two offers of a result.
+	// The pause between two offers of a result doubles within these bounds, because most results never get a step.
+	offerPause, maxOfferPause = 2 * time.Second, 16 * time.Second
+	// Limit (runs): Large results that a stopping node leaves in its state directory: {bytes}. It uploads the others if the
+	// servers answer, and otherwise logs an error for each for which a step is known to wait.
+	maxNotedResults = 2 * queue.MaxKeptResult
 	// lastOfferTimeout is how long a stopping node waits for the needs before it writes its notes. Docker kills a
 	// container ten seconds after it has told it to stop.
 	lastOfferTimeout = 2 * time.Second
@@ -118,17 +122,19 @@ func (m *Manager) noteNeeds(all []*run, results []queue.Result, needs []queue.Re
 // offerResults offers each large result at once, and then at intervals until the queue has it, or ctx is done.
 func (m *Manager) offerResults(ctx context.Context) {
 	var again <-chan time.Time
-	for {
+	for pause := offerPause; ; {
 		select {
 		case <-m.newResults:
+			pause = offerPause
 		case <-again:
+			pause = min(2*pause, maxOfferPause)
 		case <-ctx.Done():
 			return
 		}
 		again = nil
 		offered, _ := m.saveResults(ctx, func(r *run) bool { return r.large.need != queue.ResultKept })
 		if offered > 0 { // The next offer also repeats what has failed.
-			again = time.After(offerPause)
+			again = time.After(pause)
 		}
 	}
 }
@@ -143,24 +149,38 @@ func (m *Manager) saveResults(ctx context.Context, selects func(*run) bool) (off
 
 // noteResults briefly offers all results of a stopping node, and writes those to the notes that the queue may need. That
 // includes kept ones, whose copies a dispatcher of release 0.6.0 removes. It returns the runs of those results.
-func (m *Manager) noteResults(ctx context.Context) (noted []*run) {
+func (m *Manager) noteResults(ctx context.Context) []*run {
 	all, results := m.largeResults(func(*run) bool { return true })
 	asking, stop := lag.WithTimeout(ctx, lastOfferTimeout)
 	defer stop()
 	needs, err := m.dispatcher.NeedsOf(asking, m.node.ID().Node, results)
 	m.noteNeeds(all, results, needs, err)
-	var left []queue.Result
-	for i, r := range all {
-		// Only a run from the queue proves that the cluster has a queue, without which the notes would pile up.
-		mayBeNeeded := needs[i] == queue.ResultWanted || needs[i] == queue.ResultUnknown && r.assignment != nil
-		if mayBeNeeded && results[i].Data != nil {
-			noted, left = append(noted, r), append(left, results[i])
-		}
-	}
+	noted, left := m.chooseNoted(all, results, needs)
 	writing, stop := context.WithTimeout(ctx, diskTimeout)
 	defer stop()
 	m.outbox.notes.LeaveResults(writing, left)
 	return noted
+}
+
+// chooseNoted returns those of all, and of their results, that go into the notes. needs are from the last offer.
+func (m *Manager) chooseNoted(all []*run, results []queue.Result, needs []queue.ResultNeed) (noted []*run, left []queue.Result) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	room := maxNotedResults
+	for i, r := range all {
+		// Without a queue, the notes would pile up. An earlier answer proves that there is one, and so does a queued run.
+		hasQueue := r.assignment != nil || r.large != nil && r.large.need != queue.ResultUnknown
+		mayBeNeeded := needs[i] == queue.ResultWanted || needs[i] == queue.ResultUnknown && hasQueue
+		size := len(results[i].Data)
+		if !mayBeNeeded || size == 0 {
+			continue
+		}
+		if size <= min(room, queue.MaxKeptResult) {
+			noted, left = append(noted, r), append(left, results[i])
+			room -= size
+		}
+	}
+	return noted, left
 }
 
 // leaveResults saves the results of a stopping node: first in its notes, and then in the queue if that wants them.
@@ -175,7 +195,12 @@ func (m *Manager) leaveResults() {
 	for errors.Is(err, cluster.ErrBusy) && sleep.For(ctx, offerPause) == nil {
 		_, err = m.saveResults(ctx, isWanted)
 	}
-	rest, _ := m.largeResults(isWanted)
+	rest, unsaved := m.largeResults(isWanted)
+	for i, r := range rest {
+		if !slices.Contains(noted, r) {
+			unsaved[i].LogRefusal(m.log)
+		}
+	}
 	hasUnknown := slices.ContainsFunc(noted, func(r *run) bool { return !slices.Contains(wanted, r) })
 	if len(rest) == 0 && !hasUnknown {
 		m.outbox.notes.LeaveResults(ctx, nil)
