@@ -122,7 +122,9 @@ func (s *start) queue() (a *answer, isFinal bool) {
 	ctx, stop := context.WithTimeout(s.node.As(ctx, j.By, id), endTimeout)
 	defer stop()
 	// Repeats through a closed node cannot succeed, and at a shared port they would hold up the stop of the server.
-	defer context.AfterFunc(s.g.closed, stop)()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(s.g.closed, func() { cancel(job.StoppingError{Why: errClosed}) })()
 	if s.in.mode.Run == id && !s.work.BypassesQueue(s.in.Name) { // With its id, the client can repeat the start at another server.
 		watched, unwatch := untilTrouble(ctx)
 		defer unwatch()

@@ -121,16 +121,21 @@ func TestLongRuns_aKeyNeedsAMajority(t *testing.T) {
 	other.expect(503, "no-majority", "POST /v1/actors/math/double?run="+identity.New().String(), "1", "Prefer: respond-async", "Idempotency-Key: k")
 }
 
-// A busThatLosesARun calls lose in place of sending the first run to the queue.
+// A busThatLosesARun calls lose in place of sending the first run to the queue, or else of the search for the dispatcher.
 type busThatLosesARun struct {
 	*transport.NATS
-	hasLost atomic.Bool
-	lose    func()
+	losesSearch bool
+	hasLost     atomic.Bool
+	lose        func()
 }
 
 func (b *busThatLosesARun) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
 	request, _, _ := queue.DecodeRequest(data) // Other subjects have other messages.
-	if _, isAdd := request.(*queue.Add); !isAdd || b.hasLost.Swap(true) {
+	_, isLost := request.(*queue.Add)
+	if b.losesSearch {
+		isLost = subject == queue.Subject(identity.DefaultRealm)
+	}
+	if !isLost || b.hasLost.Swap(true) {
 		return b.NATS.Request(ctx, subject, data)
 	}
 	b.lose()
@@ -141,22 +146,32 @@ func (b *busThatLosesARun) Request(ctx context.Context, subject string, data []b
 // The port of a server outlives its gateway, and would wait in vain for such a request when the server stops.
 func TestClose_endsAnUnconfirmedStartAtASharedPort(t *testing.T) {
 	t.Parallel()
+	closingDuringAStart(t, false).expect(502, "repeat the same request", "POST /v1/actors/math/double?run="+identity.New().String(), "1", queued)
+}
+
+func TestClose_refusesAStartThatLooksForTheQueue(t *testing.T) {
+	t.Parallel()
+	closingDuringAStart(t, true).expect(503, "the node is stopping", "POST /v1/actors/math/double", "1", queued)
+}
+
+// closingDuringAStart returns a gateway at a shared port, which closes when its bus loses a request.
+func closingDuringAStart(t *testing.T, losesSearch bool) *world {
 	w := newRegistered(t, Config{Insecure: true})
 	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: w.join})
 	if err != nil {
 		t.Fatal(err)
 	}
 	other := &world{T: t}
-	other.near = w.node(cluster.Config{Name: "other", Bus: &busThatLosesARun{NATS: bus, lose: func() {
+	other.near = w.node(cluster.Config{Name: "other", Bus: &busThatLosesARun{NATS: bus, losesSearch: losesSearch, lose: func() {
 		if err := other.gateway.Close(testkit.Soon(t)); err != nil {
 			t.Error(err)
 		}
 	}}})
 	var port *httptest.Server
 	other.serve(Config{Insecure: true, Share: func(h http.Handler) { port = httptest.NewServer(h) }})
-	defer port.Close()
+	t.Cleanup(port.Close)
 	other.url = port.URL
-	other.expect(502, "repeat the same request", "POST /v1/actors/math/double?run="+identity.New().String(), "1", queued)
+	return other
 }
 
 func TestRuns_aRepeatedKeyAddsItsRunToTheTreeOfTheJob(t *testing.T) {
