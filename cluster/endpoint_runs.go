@@ -59,7 +59,13 @@ func (e Endpoint) AtLeastOnce() Endpoint {
 // With package worker, the handler learns its attempt (JobOf), reports progress (Report), forbids a retry (NoRetry),
 // asks for a later one (Retry), or runs again later without one (Snooze).
 func (e Endpoint) WithRetries(retries int) Endpoint {
-	return e.WithDefaults(RunOptions{Retries: retries})
+	return e.WithDefaults(RunOptions{Retries: retries}).withPolicy(func(p *goworker.Policy) error {
+		// In RunOptions, zero is unset. Here it overrides the preset, but still keeps an earlier number otherwise.
+		if retries == 0 && (p.IsAtLeastOnce || p.Defaults.Retries == 0) {
+			p.Defaults.Retries = -1
+		}
+		return nil
+	})
 }
 
 // WithDefaults returns the same endpoint with options for the runs that do not set them. o may have AtLeastOnce,
