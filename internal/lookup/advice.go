@@ -20,6 +20,14 @@ const (
 // Otherwise it returns "". A run does not record what its function has declared, so adviceFor judges by what has become
 // of r. isRejected says that a worker has refused its argument.
 func adviceFor(r *journal.Run, isRejected bool, now time.Time) string {
+	advice := adviceForState(r, isRejected, now)
+	if advice != "" && !r.Stored {
+		advice += " What its function declares holds only for a run that is queued, as with --queue."
+	}
+	return advice
+}
+
+func adviceForState(r *journal.Run, isRejected bool, now time.Time) string {
 	switch r.State {
 	case journal.RunUnknown:
 		return adviceForSilent(r, now)

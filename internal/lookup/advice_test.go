@@ -31,6 +31,7 @@ func TestAdvice_isOnlyForRunsThatThePresetWouldHaveHelped(t *testing.T) {
 		"failed without retries":      {run: journal.Run{State: journal.RunFailed, Node: node}, want: "no retries"},
 		"failed after a snooze":       {run: journal.Run{State: journal.RunFailed, Node: node, Attempt: 2, Retries: 1, Attempts: after(queue.Snoozed)}, want: "no retries"},
 		"failed at the last attempt":  {run: journal.Run{State: journal.RunFailed, Node: node, Attempt: 2, Retries: 1, Attempts: after(journal.RunFailed)}},
+		"failed outside the queue":    {run: journal.Run{State: journal.RunFailed, Node: node}, want: "--queue"},
 		"failed in the queue":         {run: journal.Run{State: journal.RunFailed}, want: "deploy-wait"},
 		"rejected after a long delay": {run: journal.Run{State: journal.RunFailed, NotBefore: now, Ended: now}, isRejected: true, want: "deploy-wait"},
 		"rejected by an entity":       {run: journal.Run{State: journal.RunFailed, Actor: identity.ActorID{Name: "entity:cart:7"}}, isRejected: true},

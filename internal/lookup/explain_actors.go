@@ -103,6 +103,9 @@ func (s search) withRecord(x *journal.Explanation) *journal.Explanation {
 		return x
 	}
 	found := s.Stored(journal.RunQuery{ID: id.String(), By: s.owner, Limit: 1}).Runs
+	if len(found) > 0 && found[0].State == journal.RunQueued { // Only the dispatcher knows why it waits.
+		found = append(s.runsWithID(id.String()).Runs, found...)
+	}
 	if len(found) == 0 {
 		return x
 	}
