@@ -3,12 +3,15 @@ package clustertest_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -69,14 +72,45 @@ func TestAtLeastOnce_yieldsToOtherDefaultsInAnyOrder(t *testing.T) {
 	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
 		node := c.Node("a")
 		plain := mail.Serve(func(ctx context.Context, _ cluster.None) (int, error) { return worker.JobOf(ctx).Retries, nil })
-		for name, e := range map[string]cluster.Endpoint{
-			"before": plain.WithRetries(2).AtLeastOnce(),
-			"after":  plain.AtLeastOnce().WithRetries(2),
-			"beside": plain.WithDefaults(cluster.RunOptions{AtLeastOnce: true, Retries: 2}),
+		for want, all := range map[int][]cluster.Endpoint{
+			2: {
+				plain.WithRetries(2).AtLeastOnce(), plain.AtLeastOnce().WithRetries(2),
+				plain.WithDefaults(cluster.RunOptions{AtLeastOnce: true, Retries: 2}), plain.WithRetries(2).WithRetries(0),
+			},
+			0: {plain.WithRetries(0).AtLeastOnce(), plain.AtLeastOnce().WithRetries(0)},
 		} {
-			run := must.Get(mail.Queue(t.Context(), must.Get(node.Spawn(t.Context(), name, e)), cluster.None{}, cluster.RunOptions{}))
-			if got, err := run.Wait(t.Context()); got != 2 || err != nil {
-				t.Errorf("%s: %d retries, %v; want 2", name, got, err)
+			for i, e := range all {
+				mailer := must.Get(node.Spawn(t.Context(), fmt.Sprint("mailer-", want, "-", i), e))
+				if got, err := must.Get(mail.Queue(t.Context(), mailer, cluster.None{}, cluster.RunOptions{})).Wait(t.Context()); got != want || err != nil {
+					t.Errorf("endpoint %d: %d retries, %v; want %d", i, got, err, want)
+				}
+			}
+		}
+	})
+}
+
+func TestAtLeastOnce_waitsForEndpointsThatNoActorHasYet(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
+		const gift, card = cluster.Func[cluster.None, int]("gift"), cluster.Func[cluster.None, int]("card")
+		serve := func(context.Context, cluster.None) (int, error) { return 7, nil }
+		old := c.Node("old")
+		must.Get(old.Spawn(t.Context(), "mailer", mail.Serve(serve)))
+		var runs []*cluster.Run[int]
+		for _, f := range []cluster.Func[cluster.None, int]{gift, card} {
+			runs = append(runs, must.Get(f.Queue(t.Context(), old.Named("mailer"), cluster.None{}, cluster.RunOptions{AtLeastOnce: true})))
+		}
+		time.Sleep(20 * time.Second)
+		waiting := must.Get(old.Journal().FindRuns(t.Context(), journal.RunQuery{States: journal.RunQueued, Limit: 2, Waits: true})).Runs
+		for _, run := range waiting {
+			if run.Waits == nil || !strings.Contains(run.Waits.Text, run.Endpoint) {
+				t.Errorf("the run of %s waits because %+v", run.Endpoint, run.Waits)
+			}
+		}
+		must.Get(c.Node("new").Spawn(t.Context(), "mailer", gift.Serve(serve), card.Serve(serve)))
+		for _, run := range runs {
+			if got, err := run.Wait(t.Context()); got != 7 || err != nil || len(waiting) != 2 {
+				t.Errorf("got %d, %v, after %d runs have waited", got, err, len(waiting))
 			}
 		}
 	})

@@ -3,7 +3,9 @@ package manager
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -276,6 +278,9 @@ func (r *reserver) checkOffer(checked *int) (servesAny bool) {
 		err := r.checkServes(endpoint)
 		if err != nil {
 			lacking.Lacks, lacking.Why = append(lacking.Lacks, endpoint), err.Error()
+		}
+		if errors.Is(err, cluster.ErrNoEndpoint) && len(lacking.Lacks) > 1 { // The runs of all of them show this text.
+			lacking.Why = fmt.Sprintf("actor %q has none of the endpoints %.200q", o.Actor.Name, strings.Join(lacking.Lacks, ", "))
 		}
 		return err != nil
 	})

@@ -29,12 +29,14 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 		}
 	}
 	// Refuse an endpoint that the actor lacks now, before the run has waited in the queue.
-	if err := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted()); err != nil && !s.Spec.AwaitsEndpoint() {
-		return run, err
+	lacks := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted())
+	if lacks != nil && !s.Spec.AwaitsEndpoint() {
+		return run, lacks
 	}
 	// A run may ask to be killed after some time without contact to the registrars. Refuse that if this actor cannot
-	// enforce it. The queue has not assigned the run to a node yet, hence nil.
-	if s.Spec.LostAfter > 0 {
+	// enforce it. The queue has not assigned the run to a node yet, hence nil. An actor without the endpoint says nothing
+	// about the code that a deploy will bring.
+	if s.Spec.LostAfter > 0 && lacks == nil {
 		// An actor that does not answer passes the check.
 		inGo, unknown := m.actors.goEndpointOf(ctx, &s, nil)
 		if err := checkLimits(m.actors.enforcer(s.Actor.UUID), inGo, &s, nil); err != nil && unknown == nil {
