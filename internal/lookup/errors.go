@@ -57,5 +57,8 @@ func isSilent(err error) bool         { return errors.As(err, new(*runs.SilentEr
 func isLinkLost(err error) bool       { return errors.As(err, new(*cluster.LinkLost)) }
 func isUnreachable(err error) bool    { return errors.Is(err, fault.ErrUnreachable) }
 
+// isCutOff reports whether the node of a run has answered that it cannot reach the registrars.
+func isCutOff(err error) bool { return isUnreachable(err) && errors.As(err, new(*fault.RemoteError)) }
+
 // mayExist reports whether a registrar knows nothing of an id, but may lack records.
 func mayExist(err error) bool { return isNotFound(err) && isUnreachable(err) }

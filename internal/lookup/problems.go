@@ -91,6 +91,7 @@ var problems = [...]struct {
 	{GatewayRun | GatewayBatch, isBusy, http.StatusTooManyRequests, "busy", 1, ""},
 	{GatewayRun | GatewayBatch, isSilent, http.StatusBadGateway, "unreachable", 0, ""},
 	{GatewayRun | GatewayBatch, isLinkLost, http.StatusBadGateway, "link-lost", 1, "the run goes on if its node is alive; try again, or ask GET /v1/runs/ID"},
+	{GatewayRun | GatewayBatch, isCutOff, http.StatusBadGateway, "unreachable", 1, ""},
 	{GatewayCancel, isLinkLost, http.StatusServiceUnavailable, CodeInDoubt, 1, HintCancelAgain},
 	{GatewayCancel | RegistrarCancel, isUnreachable, http.StatusServiceUnavailable, CodeInDoubt, 1, HintCancelAgain},
 	{DashboardCancel, isUnreachable, http.StatusServiceUnavailable, CodeInDoubt, 1, ""},

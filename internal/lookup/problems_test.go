@@ -33,6 +33,7 @@ func TestProblem_keepsTheReleasedStatusOfEachRoute(t *testing.T) {
 		{RegistrarExplain, &journal.AmbiguousError{}, "409 ambiguous 2"},
 		{DashboardCancel, &NotOwnError{}, "403 scope 7"},
 		{GatewayRun, fault.ErrBusy, "429 busy 1"},
+		{GatewayRun, errors.Join(&fault.RemoteError{}, fault.ErrUnreachable), "502 unreachable 5"},
 		{RegistrarCancel, fault.ErrBusy, "502 not-canceled 5"},
 	} {
 		p := tt.route.Problem(tt.err)
