@@ -220,15 +220,20 @@ func (l *weekLoad) queueCharges(count int, t weekTask) {
 // queues enough for each process to get some.
 func (l *weekLoad) queueLongWork() {
 	const longMS = 40_000
-	long := weekRequest{Function: "mail"}
-	long.Order.Task.WorkMS = longMS
-	for _, site := range []string{weekCopy, weekWeb} {
-		for range 6 {
-			l.queueChain(site, weekLarge, longMS)
-		}
-		for range 3 {
-			l.queue(site, long)
-		}
+	for range 6 {
+		l.queueChain(weekCopy, weekLarge, longMS)
+		l.queueChain(weekWeb, weekLarge, longMS)
+	}
+	l.queueMails(3, longMS)
+}
+
+// queueMails queues, for each application, that many jobs whose first attempt works for so long.
+func (l *weekLoad) queueMails(count, workMS int) {
+	asked := weekRequest{Function: "mail"}
+	asked.Order.Task.WorkMS = workMS
+	for range count {
+		l.queue(weekCopy, asked)
+		l.queue(weekWeb, asked)
 	}
 }
 
