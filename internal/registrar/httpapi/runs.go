@@ -203,8 +203,26 @@ func (c *Client) Run(ctx context.Context, id string) (journal.Run, error) {
 	return details.Run, err
 }
 
-// Runs returns the first runs that q selects by its owner, label, batch, tree, states and cursor.
+// maxRunsPerPage is the highest limit that [runsInput] accepts.
+const maxRunsPerPage = 10_000
+
+// Runs returns the first runs that q selects by its owner, label, batch, tree, states and cursor. It asks for several
+// pages if the limit of q exceeds that of a page.
 func (c *Client) Runs(ctx context.Context, q journal.RunQuery) (Runs, error) {
+	all, err := c.pageOfRuns(ctx, q)
+	for wanted := q.Limit; err == nil && all.Next != (identity.UUID{}) && len(all.Runs) < wanted; {
+		q.Before, q.Limit = all.Next, wanted-len(all.Runs)
+		var page Runs
+		page, err = c.pageOfRuns(ctx, q)
+		all.Runs = append(all.Runs, page.Runs...)
+		all.More, all.Next = page.More, page.Next
+		all.RunList.Doubt = cmp.Or(all.RunList.Doubt, page.RunList.Doubt)
+	}
+	return all, err
+}
+
+func (c *Client) pageOfRuns(ctx context.Context, q journal.RunQuery) (Runs, error) {
+	q.Limit = min(q.Limit, maxRunsPerPage)
 	query := url.Values{"by": {q.By}, "label": {q.Label}, "state": {q.States}, "active": {strconv.FormatBool(q.Active)}, "limit": {strconv.Itoa(q.Limit)}}
 	for name, id := range map[string]identity.UUID{"batch": q.Batch, "tree": q.Tree, "after": q.Before} {
 		if id != (identity.UUID{}) {

@@ -69,6 +69,21 @@ func TestClient_asksForTheRunsOfATree(t *testing.T) {
 	}
 }
 
+func TestClient_readsSeveralPagesForAHighLimit(t *testing.T) {
+	t.Parallel()
+	all := make([]journal.Run, maxRunsPerPage+3)
+	for i := range all {
+		all[i] = journal.Run{ID: identity.New(), State: journal.RunOK}
+	}
+	w := newWorld(t, Config{Runs: &shelf{runs: all}})
+	for _, limit := range []int{maxRunsPerPage + 1, 1 << 30} {
+		list, err := w.client.Runs(t.Context(), journal.RunQuery{Limit: limit})
+		if err != nil || len(list.Runs) != min(limit, len(all)) || list.More != (limit < len(all)) {
+			t.Errorf("limit %d: got %d runs, more: %v, %v", limit, len(list.Runs), list.More, err)
+		}
+	}
+}
+
 // A shelf is a history that selects among fixed runs.
 type shelf struct {
 	past
