@@ -39,7 +39,7 @@ type (
 		right
 		Hidden  inner
 		Named   *int `json:"named" cbor:",omitzero"`
-		Invalid *int `json:"a\\b"`
+		Invalid *int `json:"a\\b"` //nolint:staticcheck // encoding/json ignores an invalid name, and so must we.
 		Skipped int  `json:"-"`
 		List    []*inner
 		Map     map[string]inner

@@ -73,9 +73,25 @@ func TestDecode_ignoresAnUnknownFieldThatIsZero(t *testing.T) {
 		Any  any
 	}
 	for _, v := range []any{
-		0, uint8(0), 0.0, float32(0), "", false, (*int)(nil), []int(nil), []int{}, []byte(nil), []byte{}, map[string]int(nil), map[int]int{},
-		struct{}{}, nested{}, time.Time{}, time.Duration(0), uuid.UUID{}, identity.UUID{}, uuid.NullUUID{},
-		sql.NullTime{}, sql.NullString{}, netip.Addr{}, url.URL{}, big.Int{}, json.Number(""), json.RawMessage(nil),
+		0, uint8(0), 0.0, float32(0), "", false, (*int)(nil), []int(nil),
+		[]int{},
+		[]byte(nil),
+		[]byte{},
+		map[string]int(nil),
+		map[int]int{},
+		struct{}{},
+		nested{},
+		time.Time{},
+		time.Duration(0),
+		uuid.UUID{},
+		identity.UUID{},
+		uuid.NullUUID{},
+		sql.NullTime{},
+		sql.NullString{},
+		netip.Addr{},
+		url.URL{},
+		big.Int{},
+		json.Number(""), json.RawMessage(nil),
 	} {
 		wantGone(t, v, "", true)
 	}
@@ -84,9 +100,23 @@ func TestDecode_ignoresAnUnknownFieldThatIsZero(t *testing.T) {
 func TestDecode_refusesAnUnknownFieldThatIsSet(t *testing.T) {
 	t.Parallel()
 	for _, v := range []any{
-		1, -1, 1e-300, " ", true, new(1), []int{0}, []string{""}, []byte{0}, []int{0, 1}, []struct{}{{}}, [2]byte{0, 1},
-		map[string]int{"a": 1}, map[int]bool{7: false}, struct{ A, B int }{0, 1}, time.Unix(0, 0), time.Second, uuid.UUID{15: 1},
-		"0", "false", []int{0, 0}, []byte{0, 0}, sql.NullInt64{Valid: true}, netip.IPv4Unspecified().Next(),
+		1, -1, 1e-300, " ", true, new(1),
+		[]int{0},
+		[]string{""},
+		[]byte{0},
+		[]int{0, 1},
+		[]struct{}{{}},
+		[2]byte{0, 1},
+		map[string]int{"a": 1},
+		map[int]bool{7: false},
+		struct{ A, B int }{0, 1},
+		time.Unix(0, 0), time.Second,
+		uuid.UUID{15: 1},
+		"0", "false",
+		[]int{0, 0},
+		[]byte{0, 0},
+		sql.NullInt64{Valid: true},
+		netip.IPv4Unspecified().Next(),
 	} {
 		wantGone(t, v, "", false)
 	}

@@ -105,13 +105,13 @@ func (c *Client) KeepResults(ctx context.Context, node identity.NodeID, results 
 // LogRefusal logs that a step waits for r, of which the queue keeps no copy.
 func (r Result) LogRefusal(log *slog.Logger) {
 	if r.Data == nil {
-		// Log: A step waits for the result of `run`, which its node has dropped for lack of room before the servers had a copy.
-		// The step fails when it reads the result. Raise `limits.run_memory` or `limits.max_runs`, or return an address instead.
+		// Log: A step will fail to read the result of `run`, which its node has dropped for lack of room before the servers
+		// had a copy. Raise `limits.run_memory` or `limits.max_runs`, or return an address instead.
 		log.Error("result was dropped before its step could read it", slog.String("run", r.Run.String()))
 		return
 	}
-	// Log: A step waits for the result of `run`, which has `bytes` and exceeds the [limits](limits.md#runs) of the queue. The
-	// step fails if it reads the result after its node has stopped. Raise `--history-size`, or return an address instead.
+	// Log: The result of `run` has `bytes` and exceeds the [limits](limits.md#runs) of the queue, so the step that waits
+	// for it cannot read it once its node has stopped. Raise `--history-size`, or return an address instead.
 	log.Error("result is too large to keep for its step", slog.String("run", r.Run.String()), slog.Int("bytes", len(r.Data)))
 }
 

@@ -136,14 +136,20 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	if w.Schedule != nil {
 		all = append(all, w.Schedule)
 	}
+	all = w.appendResultRequests(all)
+	if w.Newer != nil {
+		all = w.Newer.appendRequests(all)
+	}
+	return all
+}
+
+// appendResultRequests appends the requests of w that are about copies of results.
+func (w *wireRequest) appendResultRequests(all []Request) []Request {
 	if w.OfferResults != nil {
 		all = append(all, w.OfferResults)
 	}
 	if w.FindResult != (identity.UUID{}) {
 		all = append(all, FindResult{w.FindResult})
-	}
-	if w.Newer != nil {
-		all = w.Newer.appendRequests(all)
 	}
 	return all
 }

@@ -21,7 +21,9 @@ func (r *registrar) serveBatches() error {
 	if err != nil {
 		return err
 	}
-	quick := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return r.history.QuickPage(q), nil }
+	quick := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) {
+		return r.history.QuickPage(q), nil
+	}
 	stopIDs, err := runs.ServeIDs(r.data, r.cfg.Realm, quick, r.history.Batches, batches.IDs{History: r.history}.Owns)
 	if err != nil {
 		stopCounts()

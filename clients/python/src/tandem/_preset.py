@@ -8,7 +8,12 @@ from typing import Any
 from ._wire import Target
 
 # internal/runproto/runopt/preset.go has the reasons for these values.
-AT_LEAST_ONCE = {"retries": 25, "retry_on": "error,drained,lost", "requeue_on_drain": True, "deploy_wait": "1h"}
+AT_LEAST_ONCE: dict[str, Any] = {
+    "retries": 25,
+    "retry_on": "error,drained,lost",
+    "requeue_on_drain": True,
+    "deploy_wait": "1h",
+}
 LEASE = "45s"
 # These override the preset of a function.
 AT_MOST_ONCE = {"retries": 0, "requeue_on_drain": False}
