@@ -255,7 +255,7 @@ func (w *week) restartStore() {
 // crash kills a process. A server starts again. Another process may instead be replaced by a new machine.
 func (w *week) crash() {
 	defer w.load.withoutCharges()() // They do not run at least once, so a crash may lose them.
-	w.load.queueMails(6, 3000) // So the process probably dies with work.
+	w.load.queueMails(6, 3000)      // So the process probably dies with work.
 	time.Sleep(time.Second)
 	p := w.anyNode()
 	w.kill(p)
