@@ -199,12 +199,17 @@ def test_a_cancel_waits_while_the_gateway_lives(server):  # noqa: F811
     assert "x-tandem-max-silence" in heads[0]
 
 
-def test_a_failed_cancel_says_whether_it_is_stored(answering):
-    kept = {"status": 502, "code": "unreachable", "detail": "the cancel is kept", "hint": "see node w"}
-    for replies, text in (
+KEPT = {"status": 502, "code": "unreachable", "detail": "the cancel is kept", "hint": "see node w"}
+
+
+@pytest.mark.parametrize(
+    ("replies", "text"),
+    [
         ([NO_MAJORITY], "is not stored"),
         ([LOST, NO_MAJORITY], "may have arrived"),
-        ([answer(kept, 502, PROBLEM)], r"is kept \(see node w\)"),
-    ):
-        with pytest.raises(tandem.Error, match=text):
-            mail_run(answering(*replies), 1).cancel()
+        ([answer(KEPT, 502, PROBLEM)], r"is kept \(see node w\)"),
+    ],
+)
+def test_a_failed_cancel_says_whether_it_is_stored(answering, replies, text):
+    with pytest.raises(tandem.Error, match=text):
+        mail_run(answering(*replies), 1).cancel()

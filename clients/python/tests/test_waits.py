@@ -14,7 +14,7 @@ import pytest
 from support import eventually
 
 import tandem
-from tandem._cancel import reason_of
+from tandem._reason import reason_of
 
 waiting = pytest.importorskip("waiting", reason="needs psycopg, psycopg2, SQLAlchemy and requests; see .ci/python")
 LONG = 1000

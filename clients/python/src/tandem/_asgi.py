@@ -12,10 +12,10 @@ from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
 from . import _scope
-from ._cancel import reason_of
 from ._errors import BadRequest, Canceled, ConnectionLost, Error, Timeout, Unavailable
 from ._io_blocking import BlockingIO, complete
 from ._job import AsyncJob
+from ._reason import reason_of
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]

@@ -1,16 +1,14 @@
-"""Canceling work by its id, and the reasons that the client gives."""
+"""Canceling work by its id."""
 
 from __future__ import annotations
 
 import contextlib
 import math
-import sys
 from typing import TYPE_CHECKING
 
 from . import _trace, _wire
 from ._errors import ConnectionLost, Error, NotFound, Unavailable
 from ._gateway import Gateway, Retry
-from ._io import Interrupted
 from ._wire import Request
 
 if TYPE_CHECKING:
@@ -56,21 +54,3 @@ async def cancel(
         while answer.get("ending"):
             answer = await gateway.ask(request, probes=True)
     return max(canceled, answer.get("descendants", 0)), answer.get("go_on", 0)
-
-
-def reason_of(error: BaseException | None) -> str:
-    """Returns the reason of the cancel for a block that error has left."""
-    if error is None:
-        return "the client left the block"
-    if isinstance(error, GeneratorExit):
-        return "the client stopped reading"
-    if isinstance(error, KeyboardInterrupt) and type(error).__name__ != "Canceled":  # Of any copy of worker.py.
-        return "the client was interrupted (Ctrl-C)"
-    if isinstance(error, SystemExit):
-        return "the client exited"
-    text = " ".join(str(error.args[0] if isinstance(error, Error) else error).split())[:300]
-    asyncio = sys.modules.get("asyncio")  # Client does without it.
-    if not isinstance(error, (Interrupted, getattr(asyncio, "CancelledError", Interrupted))):
-        return f"the client failed with {type(error).__name__}" + (text and f": {text}")
-    # anyio gives the address of its cancel scope as the message.
-    return text if text and "cancel scope" not in text else "the client's task was canceled"

@@ -13,7 +13,7 @@ from . import _job, _offline, _outage, _parent, _preset, _saved, _scope, _trace,
 from ._address import Verify
 from ._attach import Attachment
 from ._background import HasId, RunOptions, id_of, queue_seconds
-from ._cancel import cancel, reason_of
+from ._cancel import cancel
 from ._data import Batch, Completed, Output, Retried, Run, Stopped, parse_batch, parse_retried, parse_run
 from ._errors import NotFound, Timeout
 from ._files import Destination, Files, Input, LocalPath, Paths, read_argument
@@ -26,6 +26,7 @@ from ._map import AsyncResults
 from ._order import Order
 from ._outage import DEFAULT_RETRY
 from ._program import Program, ProgramJob
+from ._reason import reason_of
 from ._schedules import _Schedules
 from ._start import StartRetry
 from ._submit import AsyncCall, Submitter

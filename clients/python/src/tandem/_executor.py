@@ -8,11 +8,11 @@ import functools
 from collections.abc import Callable, Coroutine
 from typing import Any, Literal, overload
 
-from ._cancel import reason_of
 from ._function import Function, P, R
 from ._io import Interrupted, Task, Work
 from ._io_blocking import complete
 from ._loop import Loop
+from ._reason import reason_of
 
 
 class Executor(concurrent.futures.Executor):

@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator, Callable
 from typing import Any, Generic, TypeVar, cast
 
 from . import _errors, _scope, _trace, _wire
-from ._cancel import cancel, reason_of
+from ._cancel import cancel
 from ._data import Completed, Output
 from ._errors import BadRequest, Canceled, ConnectionLost, Error, NotFound, Timeout, Unavailable
 from ._feeder import Feeder, post
@@ -22,6 +22,7 @@ from ._gateway import SILENCE, Exchange, Gateway, Retry
 from ._io import Interrupted, Work
 from ._logs import Logs, show
 from ._parent import NO_PARENT, Parent, find_parent
+from ._reason import reason_of
 from ._wire import Frame, Request
 
 V = TypeVar("V")

@@ -19,9 +19,9 @@ from collections.abc import Callable, Generator
 from typing import Optional
 
 from . import _poll
-from ._cancel import reason_of
 from ._io import Event, Interrupted, Task, Work
 from ._poll import READ, Watch
+from ._reason import reason_of
 
 NEGLECT = 0.01  # For how many seconds a task that is ready may have to wait.
 MANY = 16  # From so many tasks on, a round takes much longer than waiting for one socket.

@@ -7,9 +7,9 @@ import os
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from typing import Any
 
-from ._cancel import reason_of
 from ._errors import Canceled
 from ._io import IO, Task, Tasks, Work
+from ._reason import reason_of
 
 # Limit (python): Results of `map` that run or wait for an earlier one: {} times `concurrency`. No further input begins.
 # Setting: `ordered=False`.

@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from typing import Any, Generic, TypeVar
 
 from . import _fork, _wire
-from ._cancel import reason_of
 from ._errors import Canceled, Timeout
 from ._io import IO, Task
 from ._job import AsyncJob
+from ._reason import reason_of
 from ._wire import Request
 
 R = TypeVar("R")
