@@ -16,7 +16,7 @@ import (
 type clientLayer struct{ name, files string }
 
 var pythonLayers = []clientLayer{
-	{"base", "_background _data _errors _fork _io _logs _offline _options _order _parent _poll _preset _retry _wire"},
+	{"base", "_background _data _errors _fork _io _logs _offline _options _order _parent _poll _preset _reason _retry _wire"},
 	{"files", "_archive _decide _fetch _files _manifest _patterns"},
 	{"gateway", "_address _dial _gateway _http _job_gateway _outage _pin _route _saved _tls _token _trace"},
 	{"jobs", "_attach _cancel _feeder _job _map _program _queued _schedules _scope _start _submit"},
