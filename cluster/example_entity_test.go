@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 )
 
 // A room for each key, which keeps what was said in it.
@@ -19,7 +18,7 @@ func ExampleNode_Entity() {
 	room := cluster.Kind{
 		Name:  "room",
 		Idle:  10 * time.Minute,
-		Allow: func(identity.ActorID) bool { return true }, // Who may start rooms on this node.
+		Allow: cluster.AllowAll, // Who may start rooms on this node.
 		Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
 			var box cluster.Mailbox
 			var said []string

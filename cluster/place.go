@@ -183,7 +183,7 @@ func (n *Node) candidates(ctx context.Context, kind string, p Place) (fitting []
 	if p.Label != "" {
 		wanted += " with label " + p.Label
 	}
-	return nil, fmt.Errorf("%w: no %s starts actors of kind %q", ErrNotFound, wanted, kind)
+	return nil, fmt.Errorf("%w: no %s starts actors of kind %q: one needs it in Config.Kinds, with an Allow such as cluster.AllowAll", ErrNotFound, wanted, kind)
 }
 
 // on asks host to run an actor, which lives until ctx is done or it ends by itself. more is the time that the

@@ -17,9 +17,9 @@ import (
 // queue, which is [ErrMisuse], as are invalid options.
 //
 // If p is from [Node.Entity], the run is a reminder: when it is due, it starts the entity unless that runs. The kind needs
-// a [Kind.Allow] that allows the run's owner. Rights and the endpoint are checked only then, and fail the attempt, as a
-// failed start does. Only o counts, not the defaults of the endpoint. Reminders keep an order only within a Group.
-// [Portal.WithArg] is ErrMisuse.
+// a [Kind.Allow] that allows the run's owner, such as [AllowAll]. Rights and the endpoint are checked only then, and fail
+// the attempt, as a failed start does. Only o counts, not the defaults of the endpoint. Reminders keep an order only
+// within a Group. [Portal.WithArg] is ErrMisuse.
 //
 // The argument and the result are stored as JSON; see docs/values.md. For a Python function, Arg is a struct of its
 // parameters. A whole []byte reaches Go unchanged, but other languages as base64. A value that does not fit is a

@@ -408,7 +408,7 @@ func TestEntity_needsHostThatAllows(t *testing.T) {
 		r.kind.Allow = func(caller identity.ActorID) bool { return caller.Node.Name == "friend" }
 		r.host("a")
 		stranger := r.Node("stranger")
-		for kind, want := range map[string]string{"room": "for stranger: Kind.Allow refuses", "rom": "Config.Kinds", "": "Config.Kinds", "\n": "Config.Kinds"} {
+		for kind, want := range map[string]string{"room": "for stranger: Kind.Allow refuses", "rom": "cluster.AllowAll", "": "Config.Kinds", "\n": "Config.Kinds"} {
 			if _, err := visit.Call(r.Context(), stranger.Entity(kind, "k"), 0); !errors.Is(err, cluster.ErrNotFound) || !strings.Contains(err.Error(), want) {
 				r.Errorf("kind %q: got %v, want ErrNotFound with %q", kind, err, want)
 			}

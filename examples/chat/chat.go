@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 )
 
 // A Line is what a user has said.
@@ -23,7 +22,7 @@ const (
 var room = cluster.Kind{
 	Name:  "room",
 	Idle:  10 * time.Minute,
-	Allow: func(identity.ActorID) bool { return true }, // Other copies may start rooms here.
+	Allow: cluster.AllowAll, // Other copies may start rooms here.
 	Serve: serveRoom,
 }
 

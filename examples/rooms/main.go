@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 )
 
 // Say adds a text to a room, and returns all that was said there.
@@ -24,7 +23,7 @@ const Say = cluster.Func[string, []string]("say")
 var room = cluster.Kind{
 	Name:  "room",
 	Idle:  10 * time.Minute,
-	Allow: func(identity.ActorID) bool { return true }, // Other nodes may start rooms here.
+	Allow: cluster.AllowAll, // Other nodes may start rooms here.
 	Serve: func(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) {
 		fmt.Println("opening", cluster.Key(ctx))
 		var box cluster.Mailbox

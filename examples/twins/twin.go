@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -25,7 +24,7 @@ type State struct {
 	Due      map[string]bool // A set, so that a reminder is safe to repeat.
 }
 
-var twinKind = cluster.Kind{Name: "twin", Serve: serveTwin, Allow: func(identity.ActorID) bool { return true }}
+var twinKind = cluster.Kind{Name: "twin", Serve: serveTwin, Allow: cluster.AllowAll}
 
 func serveTwin(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) {
 	fmt.Printf("serving %q\n", cluster.Key(ctx))

@@ -52,7 +52,7 @@ type NoHost struct{ kind string }
 
 // Error says what a node needs.
 func (e NoHost) Error() string {
-	return fmt.Sprintf("%v: no node starts entities of kind %q: one needs it in Config.Kinds, with an Allow, or as a pool with per_key", fault.ErrNotFound, e.kind)
+	return fmt.Sprintf("%v: no node starts entities of kind %q: one needs it in Config.Kinds, with an Allow such as cluster.AllowAll, or as a pool with per_key", fault.ErrNotFound, e.kind)
 }
 
 // Unwrap returns [fault.ErrNotFound].

@@ -31,7 +31,7 @@ func AddForEntity(ctx context.Context, n *cluster.Node, address string, spec *jo
 	}
 	_, err = n.QueryAll(ctx, actorname.Consumer(actorname.Queue(name)))
 	if errors.Is(err, cluster.ErrNotFound) {
-		return fmt.Errorf("no node starts entities of kind %q: one needs it in Config.Kinds, with an Allow, or as a pool with per_key: %w", kind, err)
+		return fmt.Errorf("no node starts entities of kind %q: one needs it in Config.Kinds, with an Allow such as cluster.AllowAll, or as a pool with per_key: %w", kind, err)
 	}
 	if err != nil {
 		return err
