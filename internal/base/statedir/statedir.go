@@ -91,17 +91,29 @@ var ErrInUse = errors.New("another process uses it")
 // Lock claims the file until the result is closed or the process ends. It does not wait: if another
 // process has claimed the file, the error is [ErrInUse].
 func (f *File) Lock() (io.Closer, error) {
-	// Save replaces the state file, so that file cannot carry the lock.
-	lock, err := os.OpenFile(f.path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := os.OpenFile(f.lockPath(), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock state: %w", err)
 	}
-	if errors.Is(LockFile(lock), ErrInUse) { // A file system without locks is used all the same.
+	if errors.Is(LockFile(lock), ErrInUse) || isUnlinked(lock) { // A file system without locks is used all the same.
 		_ = lock.Close() // Nothing was written.
 		return nil, fmt.Errorf("state directory %s: %w", filepath.Dir(f.path), ErrInUse)
 	}
 	_ = giveToOwner(filepath.Dir(f.path), lock.Name()) // If that fails, the owner's next Lock says so.
 	return lock, nil
+}
+
+// lockPath returns the file that carries the lock. The state file cannot, because Save replaces it.
+func (f *File) lockPath() string { return f.path + ".lock" }
+
+// isUnlinked reports whether the last holder has removed the lock file since it was opened. A lock on it keeps nobody out.
+func isUnlinked(lock *os.File) bool {
+	opened, openedErr := lock.Stat()
+	named, err := os.Stat(lock.Name())
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	return openedErr == nil && !os.SameFile(opened, named)
 }
 
 // AwaitLock claims the file (see [File.Lock]), waiting up to timeout for another process to release it.
