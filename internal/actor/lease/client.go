@@ -84,6 +84,7 @@ type Client struct {
 	waiters map[string]map[chan struct{}]bool // By name; each is woken when the name becomes free.
 	timer   *time.Timer                       // nil before the first claim.
 	stop    func()                            // Ends the subscription; nil before the first claim.
+	closing bool                              // It begins no more claims.
 	closed  bool
 }
 
@@ -205,7 +206,7 @@ func (c *Client) begin(name string, waits bool, decided chan struct{}, lost func
 
 // start connects the client to the bus, unless that has been done. The caller holds the lock.
 func (c *Client) start() (err error) {
-	if c.closed {
+	if c.closing {
 		return fault.ErrClosed
 	}
 	if c.stop != nil {
@@ -305,6 +306,14 @@ func (c *Client) HasMetVoter() bool {
 // Close waits until the voters have confirmed all releases, or ctx is done. Names that were not released expire. Their
 // terms are no longer valid, and their functions lost are not called.
 func (c *Client) Close(ctx context.Context) {
+	c.do(func(now time.Duration) { // A voter may have granted a claim that is under way, so that needs a release, too.
+		c.closing = true
+		for t := range c.holder.taking {
+			c.holder.remove(t, "")
+			c.holder.changes = append(c.holder.changes, t)
+		}
+		c.holder.tick(now)
+	})
 	for owes := true; owes; {
 		c.mu.Lock()
 		owes = c.holder.owesDrops()
@@ -316,10 +325,6 @@ func (c *Client) Close(ctx context.Context) {
 			return
 		}
 		c.closed = true
-		for t := range c.holder.taking {
-			c.holder.remove(t, "")
-			c.holder.changes = append(c.holder.changes, t)
-		}
 		close(c.unsent)
 		if c.stop != nil {
 			c.stop()
