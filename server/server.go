@@ -55,8 +55,9 @@ type Server struct {
 // but not the process.
 //
 // The queue needs a majority of the cluster's servers, for which Start waits up to ten minutes. So restart the servers of
-// one process concurrently. With Node.Kinds, Start also waits until entities can start. That takes about one Lease,
-// except for the first server of a new cluster.
+// one process concurrently. With Node.Kinds, Start also waits until entities can start. That takes about one Lease, in
+// which earlier leases expire. The first server of a new cluster does not wait. Nor does the only server after
+// [Server.Close], unless a node still held a name then, Dir is a copy, or the machine has booted since.
 //
 // The error matches [cluster.ErrMisuse] for a mistake in cfg, [cluster.ErrDenied] for a refused token, and
 // [cluster.ErrUnreachable] if the other servers do not answer.

@@ -1,5 +1,5 @@
 // Package lease lets one node at a time hold a name, by leases from a majority of registrars. The registrars vote
-// alone and in memory: they store nothing, and do not talk to each other about names.
+// alone and in memory: they store nothing while they run, and do not talk to each other about names.
 //
 // This is the plain majority vote that the PaxosLease paper (arXiv 1209.4187) begins with. Rivals can split the votes;
 // each then gives back what it got, and tries again after a random pause. The paper's two phases avoid that, but need
@@ -42,6 +42,16 @@
 //  15. The list of servers, if there is one, gives the configured number. A voter follows a longer list at once, and a
 //     shorter one when the promises from before have expired.
 //
+// An orderly stop of the only voter:
+//
+//  16. A voter that stops answers no more, and then leaves a record: how much longer its promises last, and its highest
+//     fencing number. Each lessee with a name counts, and so does the rest of its own wait. In place of the wait of
+//     rule 6, the next voter waits for that long, which is not at all if nobody held a name. It grants higher numbers.
+//  17. A record holds only for the next voter. The registrar removes it from the disk before the first vote, and ignores
+//     one that was copied, or that another start or a boot has followed. Without a record, rule 6 applies.
+//  18. Only a voter that was alone leaves a record, and that shortens the wait only of one that is alone. In a group,
+//     the wait also covers the promises of others: while the voter was down, the group may have changed.
+//
 // Two terms of a name never overlap, and the later one has the higher number, if these conditions hold:
 //
 //   - Work ends within the margin after its term, and its process is not frozen meanwhile.
@@ -50,6 +60,8 @@
 //     voter's clock is ever set back, they may differ by any amount. Only the order of the numbers depends on this.
 //   - While more registrars run than the configured number, each one that starts reaches a majority of the earlier ones.
 //   - Servers that a minority has taken off the list have stopped.
+//   - A voter with a record does not start while promises last that the record cannot know: those of a voter with another
+//     directory, or from after a snapshot to which the file system has returned without a boot.
 //
 // Nodes of earlier releases follow neither rules 9 and 10, nor the members of a group.
 //
@@ -58,7 +70,7 @@
 // voter.go and holder.go are the two sides, as pure state machines; peer.go is the holder's conversation with one
 // voter, and cohort.go renews many terms at once.
 // fence.go has rules 7 to 10 for both sides. group.go and majority.go have rules 11 to 15 for the voter and the
-// holder. server.go and client.go connect the machines to a bus and a clock. list.go shows operators what a voter knows,
-// ask.go tells nodes who holds a name, and roll.go shows which registrars do not vote.
+// holder, and record.go has rules 16 and 18. server.go and client.go connect the machines to a bus and a clock. list.go
+// shows operators what a voter knows, ask.go tells nodes who holds a name, and roll.go shows which registrars do not vote.
 // sim_test.go checks the promise under faults.
 package lease

@@ -39,10 +39,14 @@ type ServerConfig struct {
 	Joins bool
 	// Others returns what gossip shows. If nil, there are no other registrars.
 	Others func() Others
-	// MaxLease is the longest lease that it grants, at least [Default]. It waits for that long after its start.
+	// MaxLease is the longest lease that it grants, at least [Default]. Without Fresh or Record, it waits for that
+	// long after its start.
 	MaxLease time.Duration
 	// Fresh says that no node can hold a name yet, so the voter need not wait.
 	Fresh bool
+	// Record is what [Server.Stop] of the last voter has returned, or nil. No voter may have run since, and the caller
+	// must have made sure that no later one gets it.
+	Record *Record
 }
 
 // A Server is the voter of one registrar.
@@ -61,6 +65,7 @@ type Server struct {
 func Serve(cfg ServerConfig) (*Server, error) {
 	s := &Server{cfg: cfg, start: time.Now()}
 	s.voter = newVoter(newGroup(cfg.Name, cfg.Voters, cfg.Joins), max(cfg.MaxLease, Default), s.start, rand.Uint64(), cfg.Fresh)
+	s.voter.resume(cfg.Record)
 	s.roll = roll{id: identity.New(), answers: make(map[string]heard)}
 	s.tick()
 	for subject, receive := range map[string]func(_, _ string, _ []byte){
@@ -96,6 +101,13 @@ func (s *Server) Close() {
 		stop()
 	}
 	s.wg.Wait()
+}
+
+// Stop ends the voting, and returns the record for the next voter. That is nil unless the voter was alone.
+func (s *Server) Stop() (r *Record) {
+	s.Close()
+	s.do(func(now moment) { r = s.voter.stop(now) }) // A request may still be on its way to the voter.
+	return r
 }
 
 // IsStarting reports whether the voter grants no new name, because earlier leases may not have expired.

@@ -33,6 +33,7 @@ type setting struct {
 	count       int  // How many voters it has at first.
 	wrongClocks bool // The clocks of a minority are set at random.
 	regroups    bool // Gossip splits, and registrars are added and replaced; see regroup.
+	stops       bool // Voters also stop in order, and names are often free; see restart.
 }
 
 var settings = []setting{
@@ -43,6 +44,8 @@ var settings = []setting{
 	{count: 5, wrongClocks: true},
 	{count: 1, regroups: true},
 	{count: 3, regroups: true},
+	{count: 1, stops: true},
+	{count: 3, stops: true},
 }
 
 // A sabotage removes one rule, to show that the simulation notices.
@@ -51,6 +54,9 @@ type sabotage struct {
 	request func(*request)
 	answer  func(*answer)
 	holder  func(*holder)
+	stop    func(*voter, moment) *Record // Replaces voter.stop.
+
+	keepsRecord bool // A start leaves the record on the disk.
 }
 
 type event struct {
@@ -86,7 +92,12 @@ type simVoter struct {
 
 	told    int  // The configured number of voters.
 	hasLeft bool // It has announced its shutdown.
+
+	isStopping bool    // It has left its record, and still gets requests.
+	record     *Record // On its disk.
 }
+
+func (v *simVoter) isUp() bool { return v.voter != nil && !v.isStopping }
 
 type simTerm struct {
 	node *simNode
@@ -117,6 +128,9 @@ func simulate(seed uint64, set setting, sab sabotage) (terms int, err error) {
 		}
 	}
 	s.fault()
+	if set.stops {
+		s.restart()
+	}
 	end := simTime
 	if set.regroups {
 		end *= 2
@@ -172,7 +186,7 @@ func (s *simulation) send(from, to *machine, deliver func()) {
 }
 
 func (s *simulation) moment(v *simVoter) moment {
-	wall := v.clock(s.now) + v.skew
+	wall := v.clock(s.now) + v.skew + v.wrong
 	if s.wrongClocks { // The others are kept within 2 seconds.
 		wall = s.now + v.skew*2/5 + v.wrong
 	}
@@ -182,6 +196,10 @@ func (s *simulation) moment(v *simVoter) moment {
 func (s *simulation) boot(v *simVoter) {
 	v.start = v.clock(s.now)
 	v.voter = newVoter(newGroup(v.name, v.told, false), Default, s.moment(v).wall, s.Uint64(), false)
+	v.resume(v.record)
+	if !s.sabotage.keepsRecord {
+		v.record = nil
+	}
 	if s.sabotage.voter != nil {
 		s.sabotage.voter(v.voter)
 	}
@@ -204,8 +222,11 @@ func (s *simulation) fault() {
 	case 1:
 		v.frozen = s.now + d
 	case 2:
-		if v.voter != nil && !s.regroups {
+		if v.isUp() && !s.regroups {
 			v.voter = nil
+			if s.stops { // After a crash, only the clock keeps the numbers in order.
+				v.wrong = 0
+			}
 			s.after(d/10, func() { s.boot(v) })
 		}
 	case 3:
@@ -222,7 +243,11 @@ func (s *simulation) fault() {
 
 // want lets n try to get name after a pause.
 func (s *simulation) want(n *simNode, name string) {
-	s.on(&n.machine, s.upTo(2*time.Second), func() {
+	pause := 2 * time.Second
+	if s.stops {
+		pause *= 10
+	}
+	s.on(&n.machine, s.upTo(pause), func() {
 		s.step(n, func(now time.Duration) { t := n.take(now, name, true); n.terms[t] = &simTerm{node: n, term: t} })
 	})
 }
@@ -307,7 +332,11 @@ func (s *simulation) changed(t *simTerm) {
 	switch t.state {
 	case holding:
 		s.begin(t)
-		end(s.upTo(60 * time.Second))
+		longest := time.Minute
+		if s.stops && s.IntN(4) > 0 {
+			longest = time.Second
+		}
+		end(s.upTo(longest))
 	case lost:
 		end(simMargin)
 	default:
@@ -378,6 +407,7 @@ func countTerms(t *testing.T, set setting, seeds int) (all int) {
 func TestLongSimulation_noticesAMissingRule(t *testing.T) {
 	t.Parallel()
 	testkit.Long(t)
+	alone := setting{count: 1, stops: true}
 	for name, c := range map[string]struct {
 		setting
 		sabotage
@@ -386,6 +416,23 @@ func TestLongSimulation_noticesAMissingRule(t *testing.T) {
 		"no floor after a start": {setting{count: 1}, sabotage{voter: func(v *voter) { v.initial = 0 }}},
 		"no margin":              {setting{count: 1}, sabotage{request: func(r *request) { r.Margin = 0 }}},
 		"no clocks of others":    {setting{count: 3, wrongClocks: true}, sabotage{answer: func(a *answer) { a.Clock = 0 }}},
+		"a record without the holders": {alone, sabotage{stop: func(v *voter, now moment) *Record {
+			r := v.stop(now)
+			r.Wait = max(v.ready-now.since, 0)
+			return r
+		}}},
+		"a record without the voter's own wait": {alone, sabotage{stop: func(v *voter, now moment) *Record {
+			v.ready = 0
+			return v.stop(now)
+		}}},
+		"a record without a number": {alone, sabotage{stop: func(v *voter, now moment) *Record {
+			return &Record{Wait: v.stop(now).Wait}
+		}}},
+		"votes after the record": {alone, sabotage{stop: func(v *voter, now moment) *Record {
+			defer func() { v.isStopped = false }()
+			return v.stop(now)
+		}}},
+		"a record that serves twice": {alone, sabotage{keepsRecord: true}},
 		"a fixed majority": {setting{count: 3, regroups: true}, sabotage{answer: func(a *answer) {
 			a.Voters = 3
 			a.Size = 3

@@ -12,6 +12,29 @@ func (s *simulation) setClock(v *simVoter) {
 	}
 }
 
+// restart stops a voter in order and starts it again, and schedules the next restart.
+func (s *simulation) restart() {
+	s.after(s.upTo(20*time.Second), s.restart)
+	v := s.voters[s.IntN(len(s.voters))]
+	if !v.isUp() {
+		return
+	}
+	stop := s.sabotage.stop
+	if stop == nil {
+		stop = (*voter).stop
+	}
+	v.record, v.isStopping = stop(v.voter, s.moment(v)), true
+	s.after(s.upTo(2*time.Second), func() {
+		v.wrong = 0
+		// Only the clock covers the numbers from before a crash, until the voter has granted a higher one.
+		if s.count == 1 && v.high > v.initial && s.IntN(2) == 0 {
+			v.wrong = -time.Hour
+		}
+		v.isStopping = false
+		s.boot(v)
+	})
+}
+
 // gossip lets v look at the others, again and again. It notices a change after a delay that differs for each of them.
 func (s *simulation) gossip(v *simVoter) {
 	fades := make(map[*simVoter]time.Duration)

@@ -33,7 +33,10 @@ type voter struct {
 	born     time.Duration // It knows all grants of its own name since then. It is always if there were none before.
 	epoch    uint64        // Of the latest lessee.
 
-	initial   uint64 // The floor, by the clock at its start.
+	isStopped bool // It answers no more, so that its record stays true.
+
+	initial   uint64 // The floor, by the clock at its start and by inherited.
+	inherited uint64 // The fencing number in the record of the last voter.
 	forgotten uint64 // No fencing number of a name that it has forgotten was higher.
 	high      uint64 // No fencing number in an entry's high was higher.
 	latest    uint64 // The fencing number that it has granted last.
@@ -89,9 +92,9 @@ func (v *voter) look(now moment, o Others) {
 	hasAdded, hasRemoved := v.group.look(now.since, v.wait(), o)
 	switch {
 	case v.group.hasTwin: // It does not know what the other one promises in its name.
-		v.ready, v.born = now.since+v.wait(), now.since
+		v.ready, v.born = max(v.ready, now.since+v.wait()), now.since
 	case hasAdded && now.since < v.ready: // Until now, that registrar may have granted names without this one.
-		v.ready = now.since + v.wait()
+		v.ready = max(v.ready, now.since+v.wait())
 	case hasRemoved: // Older terms may have had a majority that shares no voter with one of today.
 		v.born = max(v.born, now.since-v.wait())
 	}
@@ -99,6 +102,9 @@ func (v *voter) look(now moment, o Others) {
 
 // handle answers r.
 func (v *voter) handle(now moment, r *request) {
+	if v.isStopped {
+		return
+	}
 	a := v.group.introduce()
 	if r.Voter == "" {
 		v.out = append(v.out, letter{r.Node.UUID, a})

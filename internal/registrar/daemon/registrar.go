@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
@@ -103,6 +104,8 @@ type registrar struct {
 	keys        *credentials    // nil without keys
 	state       discovery.Store // nil without a state directory
 	stateLock   io.Closer
+	tenure      *statedir.Tenure // stateLock, unless the directory is a default one
+	record      *lease.Record    // of the last voter that has stopped in that directory; nil if unknown
 	stopLocator func()
 	listener    net.Listener
 	broker      *broker.Broker

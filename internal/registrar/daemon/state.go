@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/registrar/defaultdir"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
@@ -37,9 +38,12 @@ func (r *registrar) openState() error {
 		return &StateError{err}
 	}
 	file := dir.File(StateFile)
-	if r.stateLock, err = file.Lock(); err != nil {
+	tenure, note, err := file.Take(process.BootID())
+	if err != nil {
 		return &StateError{err}
 	}
+	r.stateLock, r.tenure = tenure, tenure
+	r.record = decodeRecord(note)
 	if _, err := file.Load(); err != nil {
 		return &StateError{err}
 	}

@@ -39,7 +39,7 @@ func (r *registrar) parts() (parts []part) {
 		parts = append(parts, part{"links to other nats servers", func(context.Context) error { r.stopMesh(); return nil }})
 	}
 	if r.voter != nil {
-		parts = append(parts, part{"voter", func(context.Context) error { r.voter.Close(); return nil }})
+		parts = append(parts, part{"voter", func(context.Context) error { r.stopVoter(); return nil }})
 	}
 	if r.discovery != nil {
 		parts = append(parts, part{"discovery", r.discovery.Close})
@@ -57,7 +57,7 @@ func (r *registrar) parts() (parts []part) {
 		parts = append(parts, part{"probe of the disk", func(context.Context) error { r.fitness.disk.Close(); return nil }})
 	}
 	if r.stateLock != nil {
-		parts = append(parts, part{"state directory", func(context.Context) error { return r.stateLock.Close() }})
+		parts = append(parts, part{"state directory", func(context.Context) error { r.leaveRecord(); return r.stateLock.Close() }})
 	}
 	return parts
 }

@@ -1,6 +1,9 @@
 package daemon
 
 import (
+	"encoding/json"
+	"log/slog"
+
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 )
@@ -11,16 +14,50 @@ import (
 func (r *registrar) startVoter() (err error) {
 	// Fresh says that the cluster is new, so the voter need not wait for earlier leases to expire. Joins says that it
 	// was told of other registrars, so it is not alone even if none answers.
-	r.voter, err = lease.Serve(lease.ServerConfig{
+	cfg := lease.ServerConfig{
 		Bus: r.bus, Realm: r.cfg.Realm, Name: r.cfg.Name, MaxLease: r.cfg.MaxLease, Fresh: r.cfg.Fresh,
-		Voters: r.servers().Size, Joins: r.hasSeeds(),
+		Voters: r.servers().Size, Joins: r.hasSeeds(), Record: r.record,
 		Others: func() lease.Others {
 			others := othersOf(r.discovery.Status(), r.discovery.GossipAddr())
 			others.List = r.servers()
 			return others
 		},
-	})
+	}
+	r.record = nil // Even a voter that fails to start may have answered.
+	r.voter, err = lease.Serve(cfg)
 	return err
+}
+
+// stopVoter ends the voting, and keeps the voter's record for the next start.
+func (r *registrar) stopVoter() {
+	r.record = r.voter.Stop()
+	// A cluster that is new only by its free port knows nothing of the promises that were made at another port.
+	if r.cfg.Fresh && !hasFixedPort(r.cfg.NATSListen) {
+		r.record = nil
+	}
+}
+
+// leaveRecord stores the record for the next start. A start that has failed before its first vote passes on the one
+// that it has found. The state directory is free afterwards.
+func (r *registrar) leaveRecord() {
+	if r.tenure == nil || r.record == nil {
+		return
+	}
+	note, _ := json.Marshal(r.record) // It has only numbers.
+	if err := r.tenure.Leave(note); err != nil {
+		// Log: After the next start, singletons and entities wait as after a crash. Check space and permissions of
+		// `--state-dir`.
+		r.cfg.Logger.Warn("orderly stop is not recorded", slog.Any("error", err))
+	}
+}
+
+// decodeRecord returns the record in a note from the last start, or nil.
+func decodeRecord(note []byte) *lease.Record {
+	var record lease.Record
+	if json.Unmarshal(note, &record) != nil { // Without a record, the voter waits.
+		return nil
+	}
+	return &record
 }
 
 // Votes tells for which majorities a running registrar counts. It holds functions instead of the registrar, so that
