@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
-	"github.com/tandem-actors/tandem/internal/gateway/backend"
+	"github.com/tandem-actors/tandem/internal/gateway/nodebackend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/user/logins"
@@ -76,7 +76,7 @@ func TestClient_rightsAndFailover(t *testing.T) {
 	for n, want := range map[*cluster.Node]error{machine: nil, stranger: cluster.ErrDenied} {
 		wantIs(t, errOf(double.Schedules(ctx, n.Named("jobs"))), want)
 		wantIs(t, errOf(double.Runs(ctx, n.Named("jobs"), cluster.RunFilter{})), want)
-		wantIs(t, backend.Attach(n), nil)
+		wantIs(t, nodebackend.Attach(n), nil)
 		wantIs(t, errOf(double.Schedules(ctx, n.Named("jobs"))), want)
 		wantIs(t, errOf(double.Runs(ctx, n.Named("jobs"), cluster.RunFilter{})), want)
 	}

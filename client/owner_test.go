@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/gateway/backend"
+	"github.com/tandem-actors/tandem/internal/gateway/nodebackend"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -19,7 +19,7 @@ func TestOwner_aMachineNeedsPermissionToWorkForALogin(t *testing.T) {
 	for _, owner := range []string{"alice", "go"} {
 		// One asks a server to do it, and the other has a backend of its own.
 		plain, service := w.machine(t, owner), w.machine(t, owner)
-		wantIs(t, backend.Attach(service), nil)
+		wantIs(t, nodebackend.Attach(service), nil)
 		want := func(want error) {
 			t.Helper()
 			for _, n := range []*cluster.Node{plain, service} {

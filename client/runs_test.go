@@ -20,7 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
-	"github.com/tandem-actors/tandem/internal/gateway/backend"
+	"github.com/tandem-actors/tandem/internal/gateway/nodebackend"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
@@ -39,7 +39,7 @@ func TestRuns_behaveAlikeOnEveryPath(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	service := w.machine(t, "")
-	wantIs(t, backend.Attach(service), nil)
+	wantIs(t, nodebackend.Attach(service), nil)
 	for _, p := range []path{
 		{w, "machine", "go", service.Named},
 		{w, "in-process", "go", w.Node().Named},

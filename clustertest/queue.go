@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/gateway/backend"
+	"github.com/tandem-actors/tandem/internal/gateway/nodebackend"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -85,7 +85,7 @@ func historyConfig(r *discovery.Registrar, bus transport.Bus, log *slog.Logger) 
 
 // startManager lets n queue runs and take them.
 func startManager(n *cluster.Node, log *slog.Logger) (simcluster.Manager, error) {
-	if err := backend.Attach(n); err != nil {
+	if err := nodebackend.Attach(n); err != nil {
 		return nil, err
 	}
 	return manager.New(n, manager.Limits{}, cmp.Or(log, slog.New(slog.DiscardHandler)), manager.WithVirtualTime())

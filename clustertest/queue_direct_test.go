@@ -22,7 +22,7 @@ import (
 )
 
 // newRun returns the request of ann for a run of grind.
-func newRun(o runopt.Options) gateway.NewRun {
+func newRun(o runopt.Options) api.NewRun {
 	spec := job.Spec{Endpoint: string(grind), Arg: []byte("0"), NoInput: true, Unattended: runs.Forever, Options: o}
 	return client.NewRun(runapi.Sender{Owner: "ann"}, "shop", identity.New(), "", spec)
 }
@@ -42,24 +42,24 @@ func TestQueue_withoutHTTPIsTheSameRequest(t *testing.T) {
 			s.must(err)
 			given := r.Spec
 			given.Options = o
-			_, err = client.InProcess(local).QueueAs(gateway.WithSender(s.Context(), r.Sender), r.Actor, r.ID, given)
+			_, err = client.InProcess(local).QueueAs(api.WithSender(s.Context(), r.Sender), r.Actor, r.ID, given)
 			s.must(err)
 			if run, err := local.Queue(s.Context(), r); err != nil || run.ID != r.ID {
 				s.Errorf("a repeat gets the run %v, %v", run.ID, err)
 			}
 			for _, tt := range []struct {
 				what, code string
-				change     func(*gateway.NewRun)
+				change     func(*api.NewRun)
 			}{
-				{"another argument", api.CodeIDReused, func(r *gateway.NewRun) { r.Body = []byte("1") }},
-				{"another option", api.CodeIDReused, func(r *gateway.NewRun) { r.Spec.Priority++ }},
-				{"another owner", api.CodeIDReused, func(r *gateway.NewRun) { r.Owner = "bob" }},
-				{"bad JSON", "json", func(r *gateway.NewRun) { r.ID, r.Body = identity.New(), []byte("{") }},
-				{"a large argument", "too-large", func(r *gateway.NewRun) { r.Body = make([]byte, s.front.MaxMessage()+1) }},
-				{"no owner", "token", func(r *gateway.NewRun) { r.Owner = "" }},
-				{"a bad user", "for", func(r *gateway.NewRun) { r.User = "a\nb" }},
-				{"the id of a list", "invalid", func(r *gateway.NewRun) { r.ID = runopt.ListID(nil) }},
-				{"a long key", "invalid", func(r *gateway.NewRun) { r.Key = strings.Repeat("k", 256) }},
+				{"another argument", api.CodeIDReused, func(r *api.NewRun) { r.Body = []byte("1") }},
+				{"another option", api.CodeIDReused, func(r *api.NewRun) { r.Spec.Priority++ }},
+				{"another owner", api.CodeIDReused, func(r *api.NewRun) { r.Owner = "bob" }},
+				{"bad JSON", "json", func(r *api.NewRun) { r.ID, r.Body = identity.New(), []byte("{") }},
+				{"a large argument", "too-large", func(r *api.NewRun) { r.Body = make([]byte, s.front.MaxMessage()+1) }},
+				{"no owner", "token", func(r *api.NewRun) { r.Owner = "" }},
+				{"a bad user", "for", func(r *api.NewRun) { r.User = "a\nb" }},
+				{"the id of a list", "invalid", func(r *api.NewRun) { r.ID = runopt.ListID(nil) }},
+				{"a long key", "invalid", func(r *api.NewRun) { r.Key = strings.Repeat("k", 256) }},
 			} {
 				other := r
 				tt.change(&other)
@@ -89,7 +89,7 @@ func TestQueue_withoutHTTPIsCanceledAfterItsCallerHasLeft(t *testing.T) {
 		_, err := s.back.StopOwner(s.Context(), r.Owner, nil)
 		s.must(err)
 		time.Sleep(2 * queue.AnswerTimeout)
-		run, err := client.InProcess(local).Run(gateway.WithSender(s.Context(), r.Sender), r.ID.String())
+		run, err := client.InProcess(local).Run(api.WithSender(s.Context(), r.Sender), r.ID.String())
 		if err != nil || run.State != journal.RunCanceled {
 			s.Errorf("the run is %q, %v, want it canceled", run.State, err)
 		}

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -151,7 +151,7 @@ func catByFrames(t *testing.T, url, inputURL, file string, out io.Writer) error 
 	defer resp.Body.Close()
 	sent := make(chan error, 1)
 	for in, buf := bufio.NewReader(resp.Body), make([]byte, 64<<10); ; {
-		var f gateway.Frame
+		var f api.Frame
 		line, err := in.ReadBytes('\n')
 		if err == nil {
 			err = json.Unmarshal(line, &f)

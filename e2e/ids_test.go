@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -168,7 +169,7 @@ func (c *idCell) get(url string, into any) bool {
 
 func (c *idCell) isCanceled(run string) bool {
 	c.Helper()
-	var state gateway.RunState
+	var state api.RunState
 	return c.get(c.url+"/v1/runs/"+run, &state) && state.State == journal.RunCanceled
 }
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -100,7 +100,7 @@ func (o *runCluster) wantPrinted(command, stdout, stderr string) {
 func (o *runCluster) framesOf(method, path string, headers ...string) (text string) {
 	o.Helper()
 	for frames := json.NewDecoder(o.ask("bob", method, path, headers...).Body); ; {
-		var f gateway.Frame
+		var f api.Frame
 		o.check(frames.Decode(&f))
 		switch f.Type {
 		case "end":

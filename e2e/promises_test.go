@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -242,8 +242,8 @@ func TestQueue_tellsCancelsAndDrains(t *testing.T) {
 	waits := func(ahead int, headers ...string) (*http.Response, string) {
 		t.Helper()
 		resp := s.send("POST", gate.url+shRoute, job("touch began"), append(headers, asStream)...)
-		var f gateway.Frame
-		if err := json.NewDecoder(resp.Body).Decode(&f); err != nil || f.Waiting == nil || *f.Waiting != (gateway.Waiting{Ahead: ahead, Busy: 1, Workers: 1}) {
+		var f api.Frame
+		if err := json.NewDecoder(resp.Body).Decode(&f); err != nil || f.Waiting == nil || *f.Waiting != (api.Waiting{Ahead: ahead, Busy: 1, Workers: 1}) {
 			t.Fatalf("the first frame of a waiting job: %+v, %v", f, err)
 		}
 		return resp, f.Context

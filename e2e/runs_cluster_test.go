@@ -16,7 +16,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
@@ -163,10 +163,10 @@ func (o *runCluster) count(headers ...string) *watched {
 }
 
 // next returns the next frame of a type.
-func (w *watched) next(kind string) gateway.Frame {
+func (w *watched) next(kind string) api.Frame {
 	w.Helper()
 	for {
-		var f gateway.Frame
+		var f api.Frame
 		w.check(w.frames.Decode(&f))
 		if f.Type == kind {
 			return f

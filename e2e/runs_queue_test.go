@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -229,7 +230,7 @@ pools:
 		}
 		return strings.TrimSpace(got)
 	}
-	state := func(id string) (s gateway.RunState) {
+	state := func(id string) (s api.RunState) {
 		t.Helper()
 		o.check(json.NewDecoder(o.ask("bob", "GET", "/v1/runs/"+id).Body).Decode(&s))
 		return s

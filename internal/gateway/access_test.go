@@ -106,7 +106,7 @@ func TestLongAccess_everyRouteWithEveryScope(t *testing.T) {
 	testkit.Long(t)
 	slow(t)
 	all, set := visitors(t)
-	cfg := Config{Tokens: set, Tools: testTools, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	cfg := Config{Tokens: set, Tools: offer(testTools), Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	w := newRegistered(t, cfg)
 	w.spawnPrograms()
 	other := &world{T: t, near: w.far}
@@ -212,7 +212,7 @@ func TestAccess_everyMethodOfMCPWithEveryScope(t *testing.T) {
 	t.Parallel()
 	all, set := visitors(t)
 	tools := mcptool.Set{"later": testTools["later"], "mine": {Description: "Talks for alice.", Actor: "talk", Input: talkInput, Allow: []string{"alice"}}}
-	w := newRegistered(t, Config{Tokens: set, Tools: tools})
+	w := newRegistered(t, Config{Tokens: set, Tools: offer(tools)})
 	w.spawnTalk()
 	ask := func(v visitor, method, params string) (int, string) {
 		id := `"id":1,`
@@ -264,7 +264,7 @@ func TestAccess_everyMethodOfMCPWithEveryScope(t *testing.T) {
 func TestAccess_cancelOfAnMCPCall(t *testing.T) {
 	t.Parallel()
 	all, set := visitors(t)
-	w := newRegistered(t, Config{Tokens: set, Tools: testTools})
+	w := newRegistered(t, Config{Tokens: set, Tools: offer(testTools)})
 	w.spawnTalk()
 	r := w.open(pathMCP, callOf("talk", 1, ""), alice.headers(mcpHeaders...)...)
 	testkit.Eventually(w, "it runs", func() bool { return w.far.Stats().Tasks == 1 })

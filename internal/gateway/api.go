@@ -28,7 +28,7 @@ type runInput struct {
 	Arg      string `query:"arg" doc:"With input=body, the argument of the endpoint, as JSON."`
 	Options
 
-	program *Program // nil unless the request runs a program
+	program *api.Program // nil unless the request runs a program
 }
 
 // inputBody is the only value of [Options.Input].
@@ -54,17 +54,12 @@ type Options struct {
 	Job       string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. If that job is canceled, so is this work, with the same cause. A run goes on, but belongs to the tree of the job, if both have one owner."`
 	Instance  string `header:"X-Tandem-Instance" doc:"The id of an entity's actor, from an earlier answer. If the entity is now another actor, nothing runs, and the answer has status 409 and the code state-gone. Not for queued runs."`
 	api.Headers
-	Claim
+	api.Claim
 	Pause
 	Accept string `header:"Accept" hidden:"true"`
 	Type   string `header:"Content-Type" hidden:"true"`
 
 	mode api.Mode
-}
-
-// A Claim puts the header X-Tandem-For into the API's description. [web.Guard] reads the header.
-type Claim struct {
-	For string `header:"X-Tandem-For" doc:"For whom the client asks, as others see it: after the name in its token and a slash. It is not checked."`
 }
 
 // A Context is a request that runs something.
@@ -86,24 +81,6 @@ type Contexts struct {
 	Contexts []Context `json:"contexts"`
 	More     bool      `json:"more,omitempty" doc:"Whether more work runs on other nodes than is listed."`
 	Doubt    string    `json:"doubt,omitempty" doc:"Why work on other nodes may be missing."`
-}
-
-// Sent says how many messages were sent.
-type Sent struct {
-	API   string `json:"api" enum:"v1"`
-	Sent  int    `json:"sent"`
-	Bytes int64  `json:"bytes,omitempty" doc:"How many bytes they had, if they were bytes."`
-}
-
-// Canceled says what was canceled, and in whose name.
-type Canceled struct {
-	API       string   `json:"api" enum:"v1"`
-	Canceled  string   `json:"canceled" doc:"The whole id of what was canceled, or name@node of an actor that was canceled by name; of several, the newest."`
-	Canceller string   `json:"canceller" doc:"Who others see as the canceller: the name in the client's token, and after a slash for whom it asks."`
-	All       []string `json:"all,omitempty" doc:"With all=true, name@node of each actor that was canceled."`
-	Others    int      `json:"others,omitempty" doc:"How many more actors of that name go on. all=true cancels them, too."`
-	Ending    bool     `json:"ending,omitempty" doc:"The work of a context has not ended yet. The status is then 202."`
-	api.TreeCounts
 }
 
 // output is a body with status 200.
@@ -156,7 +133,7 @@ func (g *Gateway) registerContexts(routes huma.API) {
 		"The answer comes when the work has ended, or after 30 seconds. Status 503 with the code in-doubt means that a node does not answer, so some work may go on."
 	cancelAll.Responses = map[string]*huma.Response{"202": {
 		Description: "The work is canceled, and still cleans up.",
-		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(routes, reflect.TypeFor[CanceledWork]())},
+		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(routes, reflect.TypeFor[api.CanceledWork]())},
 	}}
 	huma.Register(routes, cancelAll, g.cancelOwner)
 	cancel := operation("cancel-context", http.MethodDelete, "/v1/contexts/{id}", "Cancel a job or whatever else has an id, wherever it runs", 403, 404, 409, 502, 503)
@@ -164,7 +141,7 @@ func (g *Gateway) registerContexts(routes huma.API) {
 		"Status 404 means that it does not run. Status 503 with the code in-doubt means that a node which may have the work does not answer."
 	cancel.Responses = map[string]*huma.Response{"202": {
 		Description: "The work is canceled, and still cleans up.",
-		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(routes, reflect.TypeFor[Canceled]())},
+		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(routes, reflect.TypeFor[api.Canceled]())},
 	}}
 	huma.Register(routes, cancel, g.cancelContext)
 }

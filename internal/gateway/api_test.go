@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -84,7 +85,7 @@ func TestAPI_cancelsOneActorOrAllOfItsName(t *testing.T) {
 			}
 			resp, body = w.do("DELETE", "/v1/actors/math"+tt.query, "")
 		}
-		var got Canceled
+		var got api.Canceled
 		if err := json.Unmarshal([]byte(body), &got); err != nil || resp.StatusCode != 200 || got.Others != tt.others || !slices.Equal(got.All, tt.all) {
 			t.Errorf("%q: %s, %s", tt.query, resp.Status, body)
 		}

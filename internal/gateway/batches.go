@@ -45,13 +45,6 @@ type Batches struct {
 	batches.BatchList
 }
 
-// A CanceledBatch says what was canceled of a batch.
-type CanceledBatch struct {
-	API string `json:"api" enum:"v1"`
-	batches.Selection
-	Canceled int `json:"canceled" doc:"How many runs were canceled."`
-}
-
 // A RetriedBatch says which runs of a batch were queued again.
 type RetriedBatch struct {
 	API string `json:"api" enum:"v1"`
@@ -59,18 +52,12 @@ type RetriedBatch struct {
 	Link string `json:"link,omitempty" doc:"The page of the batch in the dashboard, if the address of that is known."`
 }
 
-// Released says how many runs are no longer on hold.
-type Released struct {
-	API      string `json:"api" enum:"v1"`
-	Released int    `json:"released"`
-}
-
 // A BatchRef names a batch in a request.
 type BatchRef struct {
 	ID   string `path:"id" maxLength:"255" doc:"The id of the batch, at least its last six digits, or a label. A label stands for the owner's runs with that label in the one batch where some have not ended, or else in the newest."`
 	Kind string `query:"kind" enum:"id,label" doc:"What the path has. By default it is a label, unless a batch has it as its id."`
 	By   string `query:"by" maxLength:"255" doc:"Only the runs of this owner. By default, a label stands for runs of the client's owner. So does an id that this owner uses, except to cancel, pause, resume or limit. Otherwise an id stands for all runs that the token may use."`
-	Claim
+	api.Claim
 }
 
 // registerBatches declares the operations on batches.
@@ -200,21 +187,15 @@ func (g *Gateway) changeBatch(ctx context.Context, in *BatchRef, change batches.
 	return &output[BatchState]{BatchState{apiVersion, b, web.Links(ctx).Batch(b.ID)}}, explainBatch(err)
 }
 
-// A SizedBatch confirms the size of a batch.
-type SizedBatch struct {
-	API  string `json:"api" enum:"v1"`
-	Size int    `json:"size"`
-}
-
 type sizeBatchInput struct {
 	ID      string `path:"id" maxLength:"36" doc:"The whole id of the batch."`
 	Size    int    `query:"size" required:"true" minimum:"0" maximum:"1000000000" doc:"The number of jobs. Zero removes the size."`
 	Stopped bool   `query:"stopped" doc:"The client adds no more runs, so nobody need wait for missing ones."`
-	Claim
+	api.Claim
 }
 
 // sizeBatch tells the queue how many jobs the client's owner will add to a batch. The batch need not have a run yet.
-func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[SizedBatch], error) {
+func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[api.SizedBatch], error) {
 	if refusal := web.Require(ctx, tokens.Call); refusal != nil {
 		return nil, refusal
 	}
@@ -230,7 +211,7 @@ func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[Si
 		return nil, explainBatch(err)
 	}
 	_, err = queue.ClientOf(n.Journal()).Ask(ctx, &size)
-	return &output[SizedBatch]{SizedBatch{apiVersion, in.Size}}, explainBatch(err)
+	return &output[api.SizedBatch]{api.SizedBatch{apiVersion, in.Size}}, explainBatch(err)
 }
 
 type cancelBatchInput struct {
@@ -240,7 +221,7 @@ type cancelBatchInput struct {
 }
 
 // cancelBatch goes on if the client disconnects, because users press Stop and close the page.
-func (g *Gateway) cancelBatch(ctx context.Context, in *cancelBatchInput) (*output[CanceledBatch], error) {
+func (g *Gateway) cancelBatch(ctx context.Context, in *cancelBatchInput) (*output[api.CanceledBatch], error) {
 	ctx, stop := contextForCancel(ctx, g.cfg.MaxWait)
 	defer stop()
 	n, s, err := g.findBatch(ctx, &in.BatchRef, tokens.Cancel)
@@ -248,7 +229,7 @@ func (g *Gateway) cancelBatch(ctx context.Context, in *cancelBatchInput) (*outpu
 		return nil, err
 	}
 	canceled, err := batches.ClientOf(n).Cancel(asClient(ctx, n), s, in.Reason, in.Kill)
-	return &output[CanceledBatch]{CanceledBatch{apiVersion, s, canceled}}, explainBatch(err)
+	return &output[api.CanceledBatch]{api.CanceledBatch{apiVersion, s, canceled}}, explainBatch(err)
 }
 
 const (
@@ -305,7 +286,7 @@ type releaseInput struct {
 	By    string `query:"by" maxLength:"255" doc:"Only runs of this owner."`
 }
 
-func (g *Gateway) releaseRuns(ctx context.Context, in *releaseInput) (*output[Released], error) {
+func (g *Gateway) releaseRuns(ctx context.Context, in *releaseInput) (*output[api.Released], error) {
 	if refusal := web.Require(ctx, tokens.Admin); refusal != nil {
 		return nil, refusal
 	}
@@ -314,5 +295,5 @@ func (g *Gateway) releaseRuns(ctx context.Context, in *releaseInput) (*output[Re
 		return nil, err
 	}
 	released, err := batches.ClientOf(n).Release(ctx, batches.Release(*in))
-	return &output[Released]{Released{apiVersion, released}}, explainBatch(err)
+	return &output[api.Released]{api.Released{apiVersion, released}}, explainBatch(err)
 }

@@ -19,51 +19,17 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// A Why is the reason for a cancel.
-type Why struct {
-	Reason string `query:"reason" maxLength:"1024" doc:"Shown to everyone who is told of the cancel."`
-	Kill   bool   `query:"kill" doc:"Kill the processes of the work at once, without time to clean up. For a context or a run, this also works after another cancel."`
-	Wave   string `query:"wave" format:"uuid" doc:"An id for the cancel, chosen by the client. Cancels of requests with the same id are one cancel for tandem explain."`
-	Claim
-	Tree  bool // Also cancel all descendants. Only the routes that have a [TreeParam] set it.
-	Chain bool // Likewise for all steps of the chain.
-}
-
 // A TreeParam extends the cancel of an id.
 type TreeParam struct {
 	WithTree  bool `query:"tree" doc:"Also cancel all runs that descend from the run or job, even if the run has ended. The tree then takes no new run."`
 	WithChain bool `query:"chain" doc:"Cancel the whole chain of the run: all that waits for it, all that these runs still wait for, and their descendants. That includes the steps that would begin after any end."`
 }
 
-// reason returns Reason as an error, or nil if it is empty.
-func (y Why) reason() error {
-	if y.Reason == "" {
-		return nil
-	}
-	return errors.New(y.Reason)
-}
-
-// Cause returns the cause of the cancel, which may be nil.
-func (y Why) Cause() error {
-	if y.Kill {
-		return cluster.Kill(y.reason())
-	}
-	return y.reason()
-}
-
-// WaveID returns the id that the client has chosen for the cancel, or zero.
-func (y Why) WaveID() (id identity.UUID) {
-	if id.UnmarshalText([]byte(y.Wave)) != nil {
-		return identity.UUID{}
-	}
-	return id
-}
-
 // causeFor returns the cause with which to cancel j, as a step of the cancel that ctx has begun.
-func (y Why) causeFor(ctx context.Context, j *job.Job) error {
+func causeFor(ctx context.Context, y api.Why, j *job.Job) error {
 	by, _ := cluster.Self(ctx)
 	request := canceltrace.From(ctx)
-	own := &cluster.Canceled{Canceller: by, Cause: y.reason(), Kill: y.Kill, Wave: request.ID()}
+	own := &cluster.Canceled{Canceller: by, Cause: y.ReasonError(), Kill: y.Kill, Wave: request.ID()}
 	// If the client is a canceled job, that cancel comes first. If it has no trace, the cancel joins that of j.
 	cause := j.Cause(own)
 	if errors.Is(cause, own) && !j.IsCanceled() && !telemetry.Inject(ctx).IsZero() {
@@ -75,11 +41,11 @@ func (y Why) causeFor(ctx context.Context, j *job.Job) error {
 type cancelActorInput struct {
 	Name string `path:"name" doc:"If several actors have it, the newest is canceled."`
 	All  bool   `query:"all" doc:"Cancel all actors of that name, on all nodes."`
-	Why
+	api.Why
 }
 
 // cancelActor cancels the newest actor of a name, or all of them.
-func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*output[Canceled], error) {
+func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*output[api.Canceled], error) {
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
@@ -92,7 +58,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 		if err != nil {
 			return nil, api.Problem(err).WithStopped(all)
 		}
-		return &output[Canceled]{Canceled{API: apiVersion, Canceled: all[0], Canceller: by.String(), All: all}}, nil
+		return &output[api.Canceled]{api.Canceled{API: apiVersion, Canceled: all[0], Canceller: by.String(), All: all}}, nil
 	}
 	p, err := n.FindHolder(ctx, in.Name)
 	if err == nil {
@@ -104,7 +70,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	ctx, stop := context.WithTimeout(ctx, countTimeout)
 	defer stop()
 	others, _ := n.FindAll(ctx, in.Name) // The cancel has succeeded, so an error only leaves the count at zero.
-	return &output[Canceled]{Canceled{API: apiVersion, Canceled: p.String(), Canceller: by.String(), Others: len(others)}}, nil
+	return &output[api.Canceled]{api.Canceled{API: apiVersion, Canceled: p.String(), Canceller: by.String(), Others: len(others)}}, nil
 }
 
 func describeAll[T fmt.Stringer](canceled []T) (texts []string) {
@@ -124,7 +90,7 @@ type Target struct {
 
 type cancelContextInput struct {
 	ID string `path:"id" doc:"Id of a job, as in the header X-Tandem-Context, or of a context, a run, a batch or an actor. Its last eight digits are enough."`
-	Why
+	api.Why
 	TreeParam
 }
 
@@ -144,7 +110,7 @@ func contextForCancel(ctx context.Context, timeout time.Duration) (context.Conte
 // A cancelOutput has the status 200 if the work has ended, and 202 if it is still ending.
 type cancelOutput struct {
 	Status int
-	Body   Canceled
+	Body   api.Canceled
 }
 
 // cancelContext cancels what has an id, on any node, and waits for its end.
@@ -165,7 +131,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 		return nil, api.ProblemAt(lookup.GatewayCancel, err)
 	}
 	by, _ := cluster.Self(ctx)
-	answer := Canceled{API: apiVersion, Canceled: stopped.ID.String(), Canceller: by.String(), Ending: stopped.IsEnding, TreeCounts: api.CountsOf(&stopped)}
+	answer := api.Canceled{API: apiVersion, Canceled: stopped.ID.String(), Canceller: by.String(), Ending: stopped.IsEnding, TreeCounts: api.CountsOf(&stopped)}
 	if stopped.IsEnding {
 		return &cancelOutput{http.StatusAccepted, answer}, nil
 	}
@@ -174,7 +140,7 @@ func (g *Gateway) cancelContext(ctx context.Context, in *cancelContextInput) (*c
 
 // newCancel returns the cancel of id with the rights of the client of ctx. It also reaches the jobs of this gateway
 // while no registrar answers. The error is a problem.
-func (g *Gateway) newCancel(ctx context.Context, id string, why Why) (*lookup.Cancel, error) {
+func (g *Gateway) newCancel(ctx context.Context, id string, why api.Why) (*lookup.Cancel, error) {
 	if why.Chain && grant.Narrow(ctx) != nil {
 		return nil, web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "a job cannot cancel a chain, because that reaches runs which it has not started").
 			WithHint("cancel each of its own runs, or " + grant.HintOwner)
@@ -185,7 +151,7 @@ func (g *Gateway) newCancel(ctx context.Context, id string, why Why) (*lookup.Ca
 }
 
 // localJob returns the job of this gateway that has the id, or nil. Its Cancel cancels it because of why.
-func (g *Gateway) localJob(id identity.UUID, why Why) *runs.LocalJob {
+func (g *Gateway) localJob(id identity.UUID, why api.Why) *runs.LocalJob {
 	j := g.jobs.Find(id.String())
 	if j == nil {
 		return nil
@@ -206,8 +172,8 @@ func (g *Gateway) localJob(id identity.UUID, why Why) *runs.LocalJob {
 
 // stopJob cancels j in the name that ctx carries, and waits for its end until ctx is done. The error is a problem if the
 // link to the work's node was lost, because the work may then still run.
-func stopJob(ctx context.Context, j *job.Job, why Why) (hasEnded bool, err error) {
-	if hasEnded, err = j.Stop(ctx, why.causeFor(ctx, j)); err != nil {
+func stopJob(ctx context.Context, j *job.Job, why api.Why) (hasEnded bool, err error) {
+	if hasEnded, err = j.Stop(ctx, causeFor(ctx, why, j)); err != nil {
 		return false, web.Problemf(http.StatusServiceUnavailable, lookup.CodeInDoubt, "the work may still run: %v", err).
 			WithHint("its node ends it when it notices that the link is lost; ask again to be sure").WithRetry(1)
 	}

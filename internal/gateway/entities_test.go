@@ -97,10 +97,10 @@ func TestInternal_coversEveryEndpointOfAHost(t *testing.T) {
 
 func TestInternal_isNoTool(t *testing.T) {
 	t.Parallel()
-	w := newRegistered(t, Config{Tools: mcptool.Set{
+	w := newRegistered(t, Config{Tools: offer(mcptool.Set{
 		"now":   {Description: "Asks a host.", Actor: "kind:room", Endpoint: "condition"},
 		"later": {Description: "Asks a host in a run.", Actor: "kind:room", Endpoint: "condition", Detach: true},
-	}})
+	})})
 	w.addRooms()
 	s := w.agent("2025-06-18", func(string) {})
 	for _, tool := range []string{"now", "later"} {

@@ -13,27 +13,12 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// A Program says how to run the program of a pool. The pool must allow Env, Dir, Files and Fetch.
-type Program struct {
-	Args       []string          `json:"args,omitempty" doc:"Added to the arguments of the pool's command."`
-	ArgsBase64 [][]byte          `json:"args_base64,omitempty" doc:"In place of args, for arguments that are not UTF-8."`
-	Input      bool              `json:"input,omitempty" doc:"Standard input follows as messages. Otherwise the program finds it ended."`
-	Merge      bool              `json:"merge,omitempty" doc:"Standard error comes as standard output, in the order in which both are written."`
-	Env        map[string]string `json:"env,omitempty" doc:"More variables for the program."`
-	Dir        string            `json:"dir,omitempty" doc:"The working directory, relative to the usual one."`
-	Files      bool              `json:"files,omitempty" doc:"The input begins with a tar archive, which is unpacked before the program starts. It implies input."`
-	Fetch      []string          `json:"fetch,omitempty" doc:"Paths or patterns that come back as a tar archive, in the frames files."`
-
-	EnvBase64   map[string][]byte `json:"env_base64,omitempty" doc:"In place of env, for values that are not UTF-8."`
-	DirBase64   []byte            `json:"dir_base64,omitempty" doc:"In place of dir, for a name that is not UTF-8."`
-	FetchBase64 [][]byte          `json:"fetch_base64,omitempty" doc:"In place of fetch, for paths that are not UTF-8."`
-}
-
-// An execInput says which program to run. Its query parameters are for requests without a [Program] as their body.
+// An execInput says which program to run. Its query parameters are for requests without a [api.Program] as their body.
 type execInput struct {
 	Name     string   `path:"name" doc:"Name of a pool of programs."`
 	Endpoint string   `query:"endpoint" doc:"Name of the pool's endpoint. By default run, or else the name of the pool."`
@@ -53,11 +38,11 @@ func (g *Gateway) registerExec(routes huma.API) {
 	exec.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}}}
 	huma.Register(routes, exec, func(_ context.Context, in *execInput) (*huma.StreamResponse, error) {
 		return rawResponse(func(w http.ResponseWriter, r *http.Request) error {
-			return g.serveJob(w, r, &runInput{Name: in.Name, Endpoint: in.Endpoint, Options: in.Options, program: &Program{Dir: in.Dir, Merge: in.Merge}})
+			return g.serveJob(w, r, &runInput{Name: in.Name, Endpoint: in.Endpoint, Options: in.Options, program: &api.Program{Dir: in.Dir, Merge: in.Merge}})
 		})
 	})
 	// huma would read the body itself if it knew the schema before.
-	exec.RequestBody.Content[web.JSON] = schemaOf(routes, reflect.TypeFor[Program]())
+	exec.RequestBody.Content[web.JSON] = schemaOf(routes, reflect.TypeFor[api.Program]())
 }
 
 // costArgument is how many bytes of memory an argument of a program takes besides its text.
@@ -113,28 +98,6 @@ const programHint = `send an object like {"args": ["-v"]}; or send standard inpu
 func programError(format string, args ...any) error {
 	return web.Problemf(http.StatusUnprocessableEntity, "argument", format, args...).WithHint(programHint)
 }
-
-// execArgs returns the argument for the pool.
-func (p *Program) execArgs() *job.ExecArgs {
-	args := p.ArgsBase64
-	for _, arg := range p.Args {
-		args = append(args, []byte(arg))
-	}
-	a := &job.ExecArgs{Args: args, Merge: p.Merge, Env: p.Env, Dir: p.Dir + string(p.DirBase64), Files: p.Files, Fetch: p.Fetch}
-	for _, path := range p.FetchBase64 {
-		a.Fetch = append(a.Fetch, string(path))
-	}
-	if len(p.EnvBase64) > 0 {
-		a.Env = make(map[string]string)
-	}
-	for name, text := range p.EnvBase64 {
-		a.Env[name] = string(text)
-	}
-	return a
-}
-
-// takesInput reports whether the client will send input.
-func (p *Program) takesInput() bool { return p.Input || p.Files }
 
 // maxLastErrors is how many bytes of standard error a problem quotes.
 const maxLastErrors = 2 << 10

@@ -22,14 +22,6 @@ import (
 // pathExplain is the prefix of the route for explanations. Its handler checks the scopes of tokens itself.
 const pathExplain = "/v1/explain/"
 
-// Explained says who stopped something, when and why, and what else it stopped.
-type Explained struct {
-	API string `json:"api" enum:"v1"`
-	journal.Explanation
-	lookup.Details
-	Detailed bool `json:"detailed,omitempty" doc:"Whether attempts, schedule, call, error and descendant_cancels were looked up. Absent if the history could not tell in time."`
-}
-
 type explainInput struct {
 	ID string `path:"id" minLength:"6" maxLength:"36" doc:"The id of a job, a context, a run, a batch, an actor, a cancel or a trace. Its last eight digits are enough."`
 }
@@ -41,7 +33,7 @@ func (g *Gateway) registerExplain(routes huma.API) {
 }
 
 // explainID passes on the explanation of a registrar, as far as the client may see it.
-func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[Explained], error) {
+func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[api.Explained], error) {
 	// Refuse a client that has no work of its own before the lookup, which would reveal whether the id exists.
 	if refusal := web.RequireOwner(ctx, web.Owner(ctx), tokens.Observe); refusal != nil {
 		return nil, refusal
@@ -58,7 +50,7 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[Expl
 	switch {
 	case err == nil:
 		details, incomplete := detailReader(ctx, client).Read(ctx, x)
-		return &output[Explained]{Explained{apiVersion, *x, details, incomplete == nil}}, nil
+		return &output[api.Explained]{api.Explained{apiVersion, *x, details, incomplete == nil}}, nil
 	case client.Owner != "" && errors.Is(err, cluster.ErrNotFound) && isOtherWork(ctx, n, in.ID, client.Owner):
 		return nil, web.Require(ctx, tokens.Observe)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -14,11 +15,11 @@ import (
 )
 
 // explained waits until who gets an explanation of id that has a cancel, and returns it, also as JSON.
-func (w *world) explained(id, who string) (x Explained, body string) {
+func (w *world) explained(id, who string) (x api.Explained, body string) {
 	w.Helper()
 	testkit.Eventually(w, "a cancel in the explanation of "+id, func() bool {
 		_, body = w.do("GET", pathExplain+strings.TrimPrefix(id, pathRuns+"/"), "", as(who))
-		x = Explained{}
+		x = api.Explained{}
 		return json.Unmarshal([]byte(body), &x) == nil && x.Wave != identity.UUID{}
 	})
 	return x, body
@@ -173,7 +174,7 @@ func TestExplain_hasTheAttemptsOfARun(t *testing.T) {
 	run := w.detach("double", "-1", as("alice"), "X-Tandem-Retries: 1", "X-Tandem-Retry-Delay: 1ms")
 	w.expect(200, `"state":"error"`, "GET "+run+"?wait=20s", "", as("alice"))
 	for _, who := range []string{"alice", "observe"} {
-		x, body := w.detailed(strings.TrimPrefix(run, pathRuns+"/"), who, func(x *Explained) bool { return x.Attempts != nil })
+		x, body := w.detailed(strings.TrimPrefix(run, pathRuns+"/"), who, func(x *api.Explained) bool { return x.Attempts != nil })
 		if len(x.Attempts) != 1 || !strings.Contains(x.Attempts[0].Reason, "negative") {
 			t.Errorf("%s gets %s", who, body)
 		}
@@ -185,7 +186,7 @@ func TestExplain_hasTheErrorOfACallOnlyForItsReaders(t *testing.T) {
 	w := newRegistered(t, Config{Tokens: people(t)})
 	resp, _ := w.do("POST", "/v1/actors/math/double", "-1", as("alice"))
 	for who, reads := range map[string]bool{"alice": true, "admin": true, "observe": false} {
-		x, body := w.detailed(resp.Header.Get(headerContext), who, func(x *Explained) bool { return x.Call != nil })
+		x, body := w.detailed(resp.Header.Get(headerContext), who, func(x *api.Explained) bool { return x.Call != nil })
 		if (x.Error != nil) != reads || !reads && x.Call.Summary != "" {
 			t.Errorf("%s gets %s", who, body)
 		}
@@ -193,11 +194,11 @@ func TestExplain_hasTheErrorOfACallOnlyForItsReaders(t *testing.T) {
 }
 
 // detailed waits until who gets an explanation of id with the details that has asks for, and returns it, also as JSON.
-func (w *world) detailed(id, who string, has func(*Explained) bool) (x Explained, body string) {
+func (w *world) detailed(id, who string, has func(*api.Explained) bool) (x api.Explained, body string) {
 	w.Helper()
 	testkit.Eventually(w, "the details of "+id, func() bool {
 		_, body = w.do("GET", pathExplain+id, "", as(who))
-		x = Explained{}
+		x = api.Explained{}
 		return json.Unmarshal([]byte(body), &x) == nil && has(&x) && x.Detailed
 	})
 	return x, body

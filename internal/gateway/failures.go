@@ -35,7 +35,7 @@ type RetriedFailures struct {
 type retryFailuresInput struct {
 	api.FailureFilter
 	All bool `query:"all" doc:"Needed if only the time selects the runs."`
-	Claim
+	api.Claim
 }
 
 // registerFailures declares the operations on failures.

@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/serve/openapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 )
@@ -75,7 +76,7 @@ func (f *ForJobs) Close(ctx context.Context) error {
 // handler returns the routes. A route that is not named here is only for the jobs of a pool's owner.
 func (f *ForJobs) handler() http.Handler {
 	all := http.NewServeMux()
-	f.g.register(web.NewAPI(all, viewer.Filter, Title, f.g.cfg.Version, ""))
+	f.g.register(openapi.New(all, viewer.Filter, api.Title, f.g.cfg.Version, ""))
 	mux := http.NewServeMux()
 	for pattern, check := range map[string]func(*http.Request) *web.Problem{
 		"POST /v1/actors/{name}/{endpoint}":       checkActor,

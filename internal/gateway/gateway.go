@@ -15,8 +15,9 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/budget"
-	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -25,14 +26,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
+	"github.com/tandem-actors/tandem/internal/serve/openapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
 	"github.com/tandem-actors/tandem/internal/viewer"
 )
-
-// Title is that of the OpenAPI document, in all releases.
-const Title = "Tandem gateway"
 
 // A Config says how to serve. Its zero value works.
 type Config struct {
@@ -84,8 +83,8 @@ type Config struct {
 	// MaxKeys is how many answers are kept for requests that are repeated with the same
 	// Idempotency-Key. If zero, 1024. They are kept for an hour after their call, and take 64 MiB at most.
 	MaxKeys int
-	// Tools are offered to MCP clients until SetTools. They must have passed [mcptool.Set.Check].
-	Tools mcptool.Set
+	// Tools returns the server for MCP clients, which the gateway closes. If nil, the gateway offers no tools.
+	Tools func(mcphost.Host) mcphost.Server
 	// Version is shown in the description of the API.
 	Version string
 	// Metrics serves /metrics. If nil, there is no such page.
@@ -153,7 +152,7 @@ type Gateway struct {
 	web     *web.Server
 	node    atomic.Pointer[cluster.Node]   // nil before Use and after Drain
 	links   atomic.Pointer[weblink.Finder] // nil before Use
-	mcp     toolServer
+	mcp     mcphost.Server                 // nil without Config.Tools
 	relay   upload.Relay
 	spool   upload.Spool
 	jobs    job.Table
@@ -181,7 +180,7 @@ type Gateway struct {
 func New(cfg Config) *Gateway {
 	g := newGateway(cfg)
 	mux := http.NewServeMux()
-	g.register(web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version,
+	g.register(openapi.New(mux, viewer.Filter, api.Title, g.cfg.Version,
 		"Runs endpoints of actors in a Tandem cluster, for programs in any language. When a client disconnects, its work is canceled."))
 	g.mcp = g.newMCP()
 	mux.Handle("POST "+pathMCP, handler(g.serveMCP))
@@ -291,7 +290,9 @@ func (g *Gateway) Drain(why error) {
 	if n := g.node.Swap(nil); n != nil { // The canceller is the node, not the client.
 		why = &cluster.Canceled{Canceller: n.ID(), Cause: why, Wave: identity.New()}
 	}
-	g.mcp.Stop()
+	if g.mcp != nil {
+		g.mcp.Stop()
+	}
 	g.jobs.Close(why)
 	g.readers.Close(why)
 }
@@ -302,7 +303,9 @@ func (g *Gateway) Close(ctx context.Context) error {
 	g.Drain(errClosed)
 	defer g.markClosed()
 	defer g.origins.Close()
-	defer g.mcp.Close()
+	if g.mcp != nil {
+		defer g.mcp.Close()
+	}
 	defer g.links.Load().Close()
 	return g.web.Close(ctx)
 }

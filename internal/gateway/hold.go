@@ -8,12 +8,13 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 type holdInput struct {
-	Claim
+	api.Claim
 	Accept string `header:"Accept" hidden:"true"`
 	Linger bool   `header:"X-Tandem-Linger" doc:"After a cancel, the context lasts until the client disconnects. The canceller waits for that, so the client can first end its requests."`
 }

@@ -25,12 +25,6 @@ type ActiveJobs struct {
 	listing.List
 }
 
-// ActorNames lists the names of the actors that are up.
-type ActorNames struct {
-	API   string   `json:"api" enum:"v1"`
-	Names []string `json:"names" doc:"Sorted, and each name once."`
-}
-
 type listJobsInput struct {
 	By    string `query:"by" maxLength:"255" doc:"Only the work of that name. alice also selects alice/bob."`
 	Limit int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"Maximum number of jobs."`
@@ -64,7 +58,7 @@ func (g *Gateway) listActiveJobs(ctx context.Context, in *listJobsInput) (*outpu
 	return &output[ActiveJobs]{ActiveJobs{apiVersion, list}}, nil
 }
 
-func (g *Gateway) listNames(ctx context.Context, in *listNamesInput) (*output[ActorNames], error) {
+func (g *Gateway) listNames(ctx context.Context, in *listNamesInput) (*output[api.ActorNames], error) {
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
@@ -79,7 +73,7 @@ func (g *Gateway) listNames(ctx context.Context, in *listNamesInput) (*output[Ac
 		prefix := lease.KindPrefix(in.Kind)
 		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
 	}
-	return &output[ActorNames]{ActorNames{apiVersion, names}}, nil
+	return &output[api.ActorNames]{api.ActorNames{apiVersion, names}}, nil
 }
 
 // namesTimeout is how long a registrar may take to list the names.

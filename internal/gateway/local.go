@@ -11,29 +11,16 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
-	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/serve/openapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/viewer"
 )
 
 // Limit (go): Open requests about runs at one node: {}. `Queue` fails with `ErrBusy`, and `Wait` asks again.
 const maxProgramRequests = 100_000
-
-// senderKey is the context key of [WithSender].
-type senderKey struct{}
-
-// WithSender returns a ctx whose requests to [ForPrograms] act for s.
-func WithSender(ctx context.Context, s runapi.Sender) context.Context {
-	return context.WithValue(ctx, senderKey{}, s)
-}
-
-// senderOf returns the sender of the request of ctx. It is zero at all other gateways.
-func senderOf(ctx context.Context) runapi.Sender {
-	s, _ := ctx.Value(senderKey{}).(runapi.Sender)
-	return s
-}
 
 // A Local is a gateway in the process of its client. It has no socket, and needs no closing. It answers as any other.
 type Local struct {
@@ -47,7 +34,7 @@ type Local struct {
 }
 
 // ForPrograms returns the gateway at which Go programs use runs through n. They have the rights of a token with the scope
-// call; [WithSender] names the owner. When mayWait is done, it refuses the work that waits for a worker.
+// call; [api.WithSender] names the owner. When mayWait is done, it refuses the work that waits for a worker.
 func ForPrograms(mayWait context.Context, n *cluster.Node) *Local {
 	return &Local{starts: make(chan func()), guard: &web.Guard{Where: "node", Delegates: admitSender}, gateway: sync.OnceValue(func() *Gateway {
 		g := newGateway(Config{MaxContexts: maxProgramRequests, MaxBody: int64(n.MaxMessage())})
@@ -59,7 +46,7 @@ func ForPrograms(mayWait context.Context, n *cluster.Node) *Local {
 
 // admitSender implements [web.Guard].Delegates.
 func admitSender(ctx context.Context, _ string) (_ context.Context, caller string, refusal *web.Problem) {
-	s := senderOf(ctx)
+	s := api.SenderOf(ctx)
 	if s.Owner == "" { // To some routes, that would mean all owners.
 		return nil, "", web.Problemf(http.StatusUnauthorized, "token", "the request names no owner")
 	}
@@ -84,7 +71,7 @@ func isOwnNode(ctx context.Context) bool { return ctx.Value(ownNodeKey{}) != nil
 // RoundTrip implements [http.RoundTripper].
 func (l *Local) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !l.isCommand { // The handler gets no other value of the caller, which may be an endpoint or another server's handler.
-		return pipeTo(WithSender(context.Background(), senderOf(r.Context())), l.handlerFor(""), r)
+		return pipeTo(api.WithSender(context.Background(), api.SenderOf(r.Context())), l.handlerFor(""), r)
 	}
 	// Building all routes would make a short command take half as long again.
 	resource, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
@@ -108,7 +95,7 @@ func (l *Local) handlerFor(resource string) http.Handler {
 
 func (l *Local) newHandler(resource string) http.Handler {
 	g, mux := l.gateway(), http.NewServeMux()
-	routes := web.NewAPI(mux, viewer.Filter, Title, g.cfg.Version, "")
+	routes := openapi.New(mux, viewer.Filter, api.Title, g.cfg.Version, "")
 	mux.HandleFunc("/", web.NotFound(mux))
 	if !l.isCommand {
 		g.register(routes)

@@ -10,34 +10,22 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
-
-// A NewRun is the request of a Go program to queue a run.
-type NewRun struct {
-	runapi.Sender
-	ID    identity.UUID
-	Actor string
-	Spec  job.Spec // Its options are checked.
-	Key   string   // As in the header Idempotency-Key.
-	Body  []byte   // That of the same request by HTTP. Either way of queuing can repeat the other.
-}
 
 // maxKey is the length of the longest Idempotency-Key.
 const maxKey = 255
 
 // Queue does for r what the routes do for a request with X-Tandem-Queue and X-Tandem-Run. The error is a problem, or the
 // cause of ctx. As with a request, the start goes on until its own deadline if ctx ends first, so that a cancel finds it.
-func (l *Local) Queue(ctx context.Context, r NewRun) (journal.Run, error) {
-	request, refused := l.guard.Admit(WithSender(onlyTrace(ctx), r.Sender), r.User)
+func (l *Local) Queue(ctx context.Context, r api.NewRun) (journal.Run, error) {
+	request, refused := l.guard.Admit(api.WithSender(onlyTrace(ctx), r.Sender), r.User)
 	if refused != nil {
 		return journal.Run{}, refused
 	}
@@ -87,7 +75,7 @@ func (l *Local) runStarts(start func()) {
 }
 
 // queueFor is to r what serveJob is to a request. ctx has passed the guard.
-func (g *Gateway) queueFor(ctx context.Context, r *NewRun) *answer {
+func (g *Gateway) queueFor(ctx context.Context, r *api.NewRun) *answer {
 	if _, err := queue.ParseID(r.ID.String()); err != nil {
 		return refusal(web.Problemf(http.StatusBadRequest, "invalid", "the id of the run: %v", err))
 	}
@@ -99,7 +87,7 @@ func (g *Gateway) queueFor(ctx context.Context, r *NewRun) *answer {
 	in.mode = api.Mode{Spec: r.Spec, Queue: true, Run: r.ID, IsUsersID: true}
 	var query url.Values
 	if r.Spec.Program != nil {
-		in.program, query = new(Program), url.Values{"endpoint": {in.Endpoint}}
+		in.program, query = new(api.Program), url.Values{"endpoint": {in.Endpoint}}
 	}
 	s, err := g.beginStart(ctx, in, "")
 	if err != nil {

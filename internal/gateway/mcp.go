@@ -8,8 +8,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/codec/value"
-	"github.com/tandem-actors/tandem/internal/gateway/mcpserver"
-	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
@@ -23,30 +23,18 @@ const (
 	smallValues = 256
 )
 
-// A toolServer is an [mcpserver.Server]. The interface saves each package that uses a [Gateway] from compiling the
-// generic types of the MCP library.
-type toolServer interface {
-	SetTools(tools mcptool.Set)
-	IsUsed(ctx context.Context, n *cluster.Node) bool
-	Serve(w http.ResponseWriter, r *http.Request, n *cluster.Node, body mcpserver.Body)
-	Stop()
-	Close()
-}
-
-// newMCP returns the server for MCP clients, with the tools of the settings.
-func (g *Gateway) newMCP() toolServer {
-	s := mcpserver.New(mcpserver.Config{
+// newMCP returns the server for MCP clients, or nil if the gateway has none.
+func (g *Gateway) newMCP() mcphost.Server {
+	if g.cfg.Tools == nil {
+		return nil
+	}
+	return g.cfg.Tools(mcphost.Host{
 		Jobs: &g.jobs, Listeners: &g.listens, StopRun: g.stopRunForMCP, Lineage: g.lineageOf,
 		Origin: g.withOrigin, Logger: g.cfg.Logger,
 		Room:    func(request context.Context) runs.Room { return answerRoom{g.newOutput(request), costMCP} },
 		Version: g.cfg.Version, Heartbeat: g.cfg.Heartbeat, MaxWait: g.cfg.MaxWait, MaxWatch: g.cfg.MaxContexts,
 	})
-	s.SetTools(g.cfg.Tools)
-	return s
 }
-
-// SetTools replaces the tools; see [mcpserver.Server.SetTools].
-func (g *Gateway) SetTools(tools mcptool.Set) { g.mcp.SetTools(tools) }
 
 // describeMCP adds the route to the description of the API.
 func describeMCP(routes huma.API) {
@@ -76,40 +64,28 @@ func (g *Gateway) serveMCP(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if !g.mcp.IsUsed(r.Context(), n) {
+	if g.mcp == nil || !g.mcp.IsUsed(r.Context(), n) {
 		return web.Problemf(http.StatusNotFound, "no-tools", "this node offers no tools").
 			WithHint("list them under tools: in its settings file, or serve a Python app that has tools")
 	}
 	body := g.newBody(r.Context())
 	defer body.Free()
-	messages, err := body.readMessages(w, r)
-	if err == nil {
-		g.mcp.Serve(w, r, n, messages)
+	body.Unmetered = smallBytes
+	if err := body.Load(w, r, g.cfg.MaxBody, costMCP); err != nil {
+		return err
 	}
-	return err
-}
-
-// readMessages reads the request of an MCP client into b.
-func (b *body) readMessages(w http.ResponseWriter, r *http.Request) (mcpserver.Body, error) {
-	b.Unmetered = smallBytes
-	if err := b.Load(w, r, b.g.cfg.MaxBody, costMCP); err != nil {
-		return mcpserver.Body{}, err
-	}
-	values := value.CountValues(b.Data)
-	cost := costMCP*int64(len(b.Data)) + costValue*max(0, values-smallValues)
-	if len(b.Data) > smallBytes || values > smallValues {
-		if err := b.Reserve(cost); err != nil {
-			return mcpserver.Body{}, err
+	values := value.CountValues(body.Data)
+	cost := costMCP*int64(len(body.Data)) + costValue*max(0, values-smallValues)
+	if len(body.Data) > smallBytes || values > smallValues {
+		if err := body.Reserve(cost); err != nil {
+			return err
 		}
 	}
-	messages, err := mcpserver.ParseBody(b.Data)
-	if messages.StartsWork() { // Work holds its body for long, so a small one counts, too.
-		err = b.Reserve(cost)
-	}
-	return messages, err
+	// Work holds its body for long, so a small one counts, too.
+	return g.mcp.Serve(w, r, n, body.Data, func() error { return body.Reserve(cost) })
 }
 
-// stopRunForMCP implements [mcpserver.Config].StopRun.
+// stopRunForMCP implements [mcphost.Host].StopRun.
 func (g *Gateway) stopRunForMCP(ctx context.Context, n *cluster.Node, id, reason string, kill, tree bool) (runs.Stopped, error) {
-	return g.stopRun(ctx, n, id, Why{Reason: reason, Kill: kill, Tree: tree}, 0)
+	return g.stopRun(ctx, n, id, api.Why{Reason: reason, Kill: kill, Tree: tree}, 0)
 }

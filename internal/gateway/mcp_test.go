@@ -12,6 +12,8 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
+	"github.com/tandem-actors/tandem/internal/gateway/mcpserver"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -89,7 +91,7 @@ func TestMCP_servesEveryVersion(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"2025-03-26", "2025-11-25", "2026-07-28"} {
 		t.Run(version, func(t *testing.T) {
-			w := newWorld(t, Config{Tools: testTools})
+			w := newWorld(t, Config{Tools: offer(testTools)})
 			w.spawnTalk()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -131,7 +133,7 @@ func TestMCP_servesEveryVersion(t *testing.T) {
 // A client with a session may cancel through another gateway. Others who know its session cannot.
 func TestMCP_sessionsNeedNoParticularGateway(t *testing.T) {
 	t.Parallel()
-	cfg := Config{Tools: testTools, Tokens: people(t), Heartbeat: 10 * time.Millisecond}
+	cfg := Config{Tools: offer(testTools), Tokens: people(t), Heartbeat: 10 * time.Millisecond}
 	w := newRegistered(t, cfg)
 	w.spawnTalk()
 	other := &world{T: t, near: w.far}
@@ -167,7 +169,7 @@ func TestMCP_sessionsNeedNoParticularGateway(t *testing.T) {
 
 func TestMCP_detachedToolsAreRuns(t *testing.T) {
 	t.Parallel()
-	w := newRegistered(t, Config{Tools: testTools})
+	w := newRegistered(t, Config{Tools: offer(testTools)})
 	w.spawnTalk()
 	s := w.agent("2026-07-28", nil)
 	id := strings.Fields(w.use(s, "later", talk{Lines: 2}))[1]
@@ -195,7 +197,7 @@ func cancelOf(id int, more string) string {
 
 func TestMCP_aCancelMayOvertakeItsCall(t *testing.T) {
 	t.Parallel()
-	cfg := Config{Tools: testTools}
+	cfg := Config{Tools: offer(testTools)}
 	w := newRegistered(t, cfg)
 	w.spawnTalk()
 	other := &world{T: t, near: w.far}
@@ -233,7 +235,7 @@ func (r *clientStream) rest() (text string) {
 // The same owner cancels by another way than MCP, so the client still waits.
 func TestMCP_aCancelBySomebodyElseIsAnswered(t *testing.T) {
 	t.Parallel()
-	cfg := Config{Tools: testTools}
+	cfg := Config{Tools: offer(testTools)}
 	w := newRegistered(t, cfg)
 	w.spawnTalk()
 	other := &world{T: t, near: w.far}
@@ -251,7 +253,7 @@ func TestMCP_aCancelBySomebodyElseIsAnswered(t *testing.T) {
 
 func TestMCP_aCancelEndsOneCallOfABatch(t *testing.T) {
 	t.Parallel()
-	w := newRegistered(t, Config{Tools: testTools})
+	w := newRegistered(t, Config{Tools: offer(testTools)})
 	w.spawnTalk()
 	batch := "[" + callOf("brief", 1, "") + "," + callOf("talk", 2, `,"_meta":null`) + "," + callOf("talk", 3, `,"_meta":{"a":1}`) + "]"
 	r := w.open(pathMCP, batch, mcpHeaders...)
@@ -264,7 +266,7 @@ func TestMCP_aCancelEndsOneCallOfABatch(t *testing.T) {
 // The SDK for TypeScript reports progress of a call that it has canceled as an error.
 func TestMCP_aCanceledCallReportsNoProgress(t *testing.T) {
 	t.Parallel()
-	w := newRegistered(t, Config{Tools: testTools, Heartbeat: time.Millisecond})
+	w := newRegistered(t, Config{Tools: offer(testTools), Heartbeat: time.Millisecond})
 	begun, release := make(chan struct{}), make(chan struct{})
 	defer close(release)
 	slow := cluster.Func[talk, int]("run").Serve(func(context.Context, talk) (int, error) {
@@ -291,7 +293,7 @@ func TestMCP_aCanceledCallReportsNoProgress(t *testing.T) {
 // The client ignores an answer that has crossed its cancel, so it never learns the id of the run.
 func TestMCP_aCancelThatCrossesTheAnswerEndsTheRun(t *testing.T) {
 	t.Parallel()
-	w := newRegistered(t, Config{Tools: testTools})
+	w := newRegistered(t, Config{Tools: offer(testTools)})
 	w.spawnTalk()
 	w.expect(200, "has started", "POST /mcp", callOf("later", 1, ""), mcpHeaders...)
 	w.expect(202, "", "POST /mcp", cancelOf(1, ""), mcpHeaders...)
@@ -303,7 +305,7 @@ func TestMCP_aCancelThatCrossesTheAnswerEndsTheRun(t *testing.T) {
 func TestMCP_kills(t *testing.T) {
 	t.Parallel()
 	const kill = `,"_meta":{"tandem/kill":true}`
-	w := newRegistered(t, Config{Tools: testTools})
+	w := newRegistered(t, Config{Tools: offer(testTools)})
 	w.spawnTalk()
 	start := func(id int, more string) *clientStream {
 		r := w.open(pathMCP, callOf("talk", id, more), mcpHeaders...)
@@ -334,7 +336,7 @@ func TestMCP_kills(t *testing.T) {
 // Scripts use one id for all calls, although MCP forbids that.
 func TestMCP_anIDMayBeUsedAgain(t *testing.T) {
 	t.Parallel()
-	w := newRegistered(t, Config{Tools: testTools})
+	w := newRegistered(t, Config{Tools: offer(testTools)})
 	w.spawnTalk()
 	for range 2 {
 		w.expect(200, "has started", "POST /mcp", callOf("later", 1, ""), mcpHeaders...)
@@ -348,7 +350,7 @@ func TestMCP_anIDMayBeUsedAgain(t *testing.T) {
 // Clients that listen learn of new tools. A running call outlives its tool, and can still be canceled.
 func TestMCP_takesNewTools(t *testing.T) {
 	t.Parallel()
-	w := newRegistered(t, Config{Tools: testTools})
+	w := newRegistered(t, Config{Tools: offer(testTools)})
 	w.spawnTalk()
 	changed := make(chan struct{}, 64)
 	client := mcp.NewClient(&mcp.Implementation{Name: "robot"}, &mcp.ClientOptions{
@@ -371,7 +373,7 @@ func TestMCP_takesNewTools(t *testing.T) {
 	}()
 	testkit.Receive(t, "progress", running)
 
-	w.gateway.SetTools(mcptool.Set{"chat": {Description: "Talks.", Actor: "talk", Input: talkInput}})
+	w.gateway.mcp.(*mcpserver.Server).SetTools(mcptool.Set{"chat": {Description: "Talks.", Actor: "talk", Input: talkInput}})
 	testkit.Receive(t, "the notification", changed)
 	if list, err := s.ListTools(w.Context(), nil); err != nil || len(list.Tools) != 1 || list.Tools[0].Name != "chat" {
 		t.Errorf("got the tools %+v, %v", list, err)
@@ -379,7 +381,7 @@ func TestMCP_takesNewTools(t *testing.T) {
 	if got := w.use(s, "chat", talk{Lines: 1}); !strings.Contains(got, "line 1") {
 		t.Errorf("the new tool returned %q", got)
 	}
-	w.gateway.SetTools(nil)
+	w.gateway.mcp.(*mcpserver.Server).SetTools(nil)
 	testkit.Receive(t, "the second notification", changed)
 	if list, err := old.ListTools(w.Context(), nil); err != nil || len(list.Tools) != 0 {
 		t.Errorf("got the tools %+v, %v", list, err)
@@ -389,4 +391,13 @@ func TestMCP_takesNewTools(t *testing.T) {
 		t.Errorf("the call ended with %v", err)
 	}
 	testkit.Receive(t, "the end of the work", w.ended)
+}
+
+// offer returns the [Config].Tools of a gateway with these tools.
+func offer(tools mcptool.Set) func(mcphost.Host) mcphost.Server {
+	return func(host mcphost.Host) mcphost.Server {
+		s := mcpserver.New(host)
+		s.SetTools(tools)
+		return s
+	}
 }

@@ -42,7 +42,7 @@ func sendOperation(routes huma.API, id, path, summary string) huma.Operation {
 	send.RequestBody = &huma.RequestBody{Description: "The values.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Lines: {}, web.Bytes: {}}}
 	send.Responses = map[string]*huma.Response{"200": {
 		Description: "The values were sent.",
-		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(routes, reflect.TypeFor[Sent]())},
+		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(routes, reflect.TypeFor[api.Sent]())},
 	}}
 	return send
 }
@@ -185,7 +185,7 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from
 	}
 	w.Header().Set("Content-Type", web.JSON)
 	// The client is gone if it fails.
-	_ = huma.DefaultJSONFormat.Marshal(w, Sent{apiVersion, sent.Messages, sent.Bytes})
+	_ = huma.DefaultJSONFormat.Marshal(w, api.Sent{apiVersion, sent.Messages, sent.Bytes})
 	return nil
 }
 

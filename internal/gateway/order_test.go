@@ -63,7 +63,7 @@ func TestOrder_headersReachTheSpec(t *testing.T) {
 func TestOrder_leavesTheHashOfOtherRequests(t *testing.T) {
 	t.Parallel()
 	g := newGateway(Config{})
-	in := &runInput{Name: "sh", program: new(Program), Options: Options{Key: "k", Type: web.JSON, mode: api.Mode{Spec: job.Spec{Unattended: job.MaxCleanup}, Queue: true}}}
+	in := &runInput{Name: "sh", program: new(api.Program), Options: Options{Key: "k", Type: web.JSON, mode: api.Mode{Spec: job.Spec{Unattended: job.MaxCleanup}, Queue: true}}}
 	b := g.newBody(t.Context())
 	defer b.Free()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/exec/sh?arg=a&ordered=true", strings.NewReader("null"))

@@ -66,7 +66,7 @@ func TestRevocation_endsTheTokensOfTheJobsOfRuns(t *testing.T) {
 	input := map[string]any{"properties": map[string]any{"file": true}}
 	tools := mcptool.Set{"leave": {Description: "Leaves its token.", Actor: "lender", Endpoint: "leave", Input: input, Detach: true}}
 	var served atomic.Pointer[pool.Pool]
-	w := newWithKeys(t, registrar, Config{Tokens: set, Tools: tools}, manager.WithPools(func(identity.UUID) *pool.Pool { return served.Load() }))
+	w := newWithKeys(t, registrar, Config{Tokens: set, Tools: offer(tools)}, manager.WithPools(func(identity.UUID) *pool.Pool { return served.Load() }))
 	l := w.serveLender(pool.Config{Concurrency: 16, Calls: []string{"math", "lender"}})
 	served.Store(l.pool)
 	defer w.expect(200, "", "DELETE /v1/contexts?by=alice", "", as("admin"))

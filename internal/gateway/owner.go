@@ -89,22 +89,12 @@ func (g *Gateway) addElsewhere(ctx context.Context, list *Contexts, owner string
 
 type cancelOwnerInput struct {
 	By string `query:"by" required:"true" minLength:"1" maxLength:"255" doc:"Whose work. alice also selects alice/bob."`
-	Why
-}
-
-// CanceledWork says what was canceled of the work of one owner.
-type CanceledWork struct {
-	API       string   `json:"api" enum:"v1"`
-	By        string   `json:"by" doc:"Whose work it was."`
-	Canceled  []string `json:"canceled" doc:"Ids of its requests and runs."`
-	Stopped   []string `json:"stopped,omitempty" doc:"What these are, for people, if the client may list that work."`
-	Canceller string   `json:"canceller" doc:"Who others see as the canceller."`
-	Ending    bool     `json:"ending,omitempty" doc:"Some of the work has not ended yet. The status is then 202."`
+	api.Why
 }
 
 type cancelOwnerOutput struct {
 	Status int
-	Body   CanceledWork
+	Body   api.CanceledWork
 }
 
 // cancelOwner cancels all work of an owner, on all nodes.
@@ -123,7 +113,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	ctx, end := client.BeginCancel(ctx, in.Reason, telemetry.ScopeOwner)
 	defer end()
 	stopped, err := g.stopOwner(ctx, client, in)
-	out := &cancelOwnerOutput{http.StatusOK, CanceledWork{API: apiVersion, By: in.By, Canceled: []string{}, Canceller: by.String()}}
+	out := &cancelOwnerOutput{http.StatusOK, api.CanceledWork{API: apiVersion, By: in.By, Canceled: []string{}, Canceller: by.String()}}
 	if web.RequireOwner(ctx, in.By, tokens.Observe) == nil {
 		out.Body.Stopped = describeAll(stopped)
 	}
@@ -133,7 +123,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 	case err != nil:
 		for _, j := range g.jobs.List() { // The work of this gateway needs no registrar.
 			if journal.IsOwnedBy(j.By, in.By) && grant.ReachOf(ctx).Has(j.Actor) {
-				j.Cancel(&cluster.Canceled{Canceller: by, Cause: in.reason(), Kill: in.Kill, Wave: canceltrace.From(ctx).ID()})
+				j.Cancel(&cluster.Canceled{Canceller: by, Cause: in.ReasonError(), Kill: in.Kill, Wave: canceltrace.From(ctx).ID()})
 			}
 		}
 		return nil, api.ProblemAt(lookup.GatewayCancel, err).WithStopped(out.Body.Stopped)

@@ -63,7 +63,7 @@ func TestOwner_listsAndCancelsAllOwnWork(t *testing.T) {
 	w.expect(422, "by", "DELETE /v1/contexts", "", as("alice"))
 	w.expect(422, "name", "DELETE /v1/contexts?by=%0A", "", as("cancel"))
 
-	var answer CanceledWork
+	var answer api.CanceledWork
 	_ = json.Unmarshal([]byte(w.expect(200, "", "DELETE /v1/contexts?by=alice&reason=done", "", as("alice"))), &answer)
 	if !slices.Equal(answer.Canceled, want) {
 		t.Errorf("canceled %s, want %s", answer.Canceled, want)
@@ -127,7 +127,7 @@ func TestOwner_limitOfRuns(t *testing.T) {
 // All slots and all memory are taken, and every kind of cancel still works.
 func TestCancel_isNeverRefusedForLoad(t *testing.T) {
 	slow(t)
-	w := newRegistered(t, Config{Tools: testTools, MaxContexts: 3, MaxMemory: 1 << 20})
+	w := newRegistered(t, Config{Tools: offer(testTools), MaxContexts: 3, MaxMemory: 1 << 20})
 	w.spawnTalk()
 	paths := []string{w.detach("repeat", "0"), w.detach("repeat", "0")}
 	w.hold(pathMCP, callOf("talk", 1, ""), mcpHeaders...)
@@ -179,7 +179,7 @@ func TestSend_checksBeforeItReads(t *testing.T) {
 
 func TestBody_tooCostlyIsRefusedForGood(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Config{Tools: testTools, MemoryLimit: 16 << 20})
+	w := newWorld(t, Config{Tools: offer(testTools), MemoryLimit: 16 << 20})
 	w.expect(413, "limits.http_memory", "POST /mcp", callOf("talk", 1, `,"more":[`+strings.Repeat("0,", 30_000)+"0]"), mcpHeaders...)
 	w.expect(413, "batch", "POST /mcp", "["+strings.Repeat(cancelOf(1, "")+",", mcpserver.MaxBatch)+"{}]", mcpHeaders...)
 	w.expect(413, "limits.http_memory", "POST /v1/actors/math/double", "\x7a\x00\x08\x00\x00"+strings.Repeat("\x01", 1<<19), "Content-Type: application/cbor")

@@ -38,7 +38,7 @@ const lineageTimeout = 2 * time.Second
 // lineageOf returns the lineage of the job that has sent the request of ctx, if there is one. It fails only for a queued
 // run, which the cancel of its tree would otherwise miss.
 func (g *Gateway) lineageOf(ctx context.Context, n *cluster.Node, isQueued bool) (journal.Lineage, error) {
-	if run := senderOf(ctx).Parent; run != (identity.UUID{}) { // The dispatcher knows the ancestors of a run.
+	if run := api.SenderOf(ctx).Parent; run != (identity.UUID{}) { // The dispatcher knows the ancestors of a run.
 		return journal.Lineage("").With(run), nil
 	}
 	sender, ok := parent.Of(ctx)

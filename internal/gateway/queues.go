@@ -8,15 +8,10 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
-
-// Queues describes the queued runs of the cluster.
-type Queues struct {
-	API string `json:"api" enum:"v1"`
-	queue.Status
-}
 
 func (g *Gateway) registerQueues(routes huma.API) {
 	op := operation("list-queues", http.MethodGet, "/v1/queues", "Count the queued runs of each name", 403, 501, 503)
@@ -24,7 +19,7 @@ func (g *Gateway) registerQueues(routes huma.API) {
 	huma.Register(routes, op, g.listQueues)
 }
 
-func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[Queues], error) {
+func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[api.Queues], error) {
 	n, err := g.ready()
 	if err != nil {
 		return nil, err
@@ -35,6 +30,6 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[Queues],
 	case err != nil:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "%v", err).WithRetry(2).WithHint("ask an operator to run tandem check")
 	default:
-		return &output[Queues]{Queues{apiVersion, status}}, nil
+		return &output[api.Queues]{api.Queues{apiVersion, status}}, nil
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -136,7 +137,7 @@ func (g *Gateway) stopOwner(ctx context.Context, client runs.Client, in *cancelO
 }
 
 // stopEach cancels jobs, and returns those that had not ended. It continues after a failure, and returns the first.
-func (g *Gateway) stopEach(ctx context.Context, n *cluster.Node, jobs []listing.ActiveJob, why Why) (stopped []runs.Stopped, _ error) {
+func (g *Gateway) stopEach(ctx context.Context, n *cluster.Node, jobs []listing.ActiveJob, why api.Why) (stopped []runs.Stopped, _ error) {
 	var mu sync.Mutex // Guards stopped.
 	var group errgroup.Group
 	group.SetLimit(maxStops)

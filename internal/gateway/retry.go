@@ -15,7 +15,7 @@ import (
 
 type retryRunInput struct {
 	RunID
-	Claim
+	api.Claim
 }
 
 // registerRetry declares the operation that repeats a run.

@@ -26,7 +26,7 @@ func TestRevocation_endsCallsAndStreamsButNoRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newRegistered(t, Config{Tokens: set, Tools: testTools, Heartbeat: 10 * time.Millisecond})
+	w := newRegistered(t, Config{Tokens: set, Tools: offer(testTools), Heartbeat: 10 * time.Millisecond})
 	w.spawnTalk()
 	lent := w.serveLender(pool.Config{Calls: []string{"math"}}).borrow("", as("alice"))
 	lent.expect(200, "4", "POST /v1/actors/math/double", "2", lent.auth)

@@ -19,7 +19,7 @@ import (
 func TestLongRuns_largeOutputsWaitForMemory(t *testing.T) {
 	testkit.Long(t)
 	slow(t)
-	w := newRegistered(t, Config{MaxMemory: 16 << 20, Tools: testTools})
+	w := newRegistered(t, Config{MaxMemory: 16 << 20, Tools: offer(testTools)})
 	others := budget.NewOutput(&w.gateway.outputs, "")
 	const held = 512 << 10 // This much stays in use.
 	if err := errors.Join(others.Reserve(t.Context(), 7<<20), budget.NewOutput(&w.gateway.outputs, "").Reserve(t.Context(), held)); err != nil {

@@ -295,8 +295,8 @@ func (in *runInput) work(arg []byte, timeout time.Duration) job.Work {
 	switch {
 	case in.program != nil:
 		w.Arg = nil
-		w.Program = in.program.execArgs()
-		w.NoInput = !in.program.takesInput()
+		w.Program = in.program.ExecArgs()
+		w.NoInput = !in.program.TakesInput()
 	case in.Input != "":
 		w.Expect = job.OnlyTask
 	case in.Type == web.CBOR:

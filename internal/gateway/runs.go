@@ -183,7 +183,7 @@ func endOfFailure(ctx context.Context, n *cluster.Node, run journal.Run) runs.En
 type cancelRunInput struct {
 	Caller
 	RunID
-	Why
+	api.Why
 	TreeParam
 	MaxSilence string `header:"X-Tandem-Max-Silence" doc:"Answer with a problem before the store or the node of a run has been silent for this time, like 3s. The cancel goes on. Work that cleans up is awaited all the same."`
 }
@@ -197,7 +197,7 @@ func (g *Gateway) cancelRun(ctx context.Context, in *cancelRunInput) (*output[Ru
 	var maxSilence time.Duration
 	if in.MaxSilence != "" {
 		if maxSilence, err = web.ParseTimeout(in.MaxSilence); err != nil {
-			return nil, web.Problemf(http.StatusBadRequest, "timeout", "%s: %v", HeaderMaxSilence, err)
+			return nil, web.Problemf(http.StatusBadRequest, "timeout", "%s: %v", api.HeaderMaxSilence, err)
 		}
 	}
 	ctx = asClient(ctx, n)
@@ -226,7 +226,7 @@ func IsEnding(err error) bool {
 
 // stopRun cancels what has an id and waits for its end, for clients that expect a run. It goes on if the client
 // disconnects, because users press Stop and close the page. maxSilence may be zero. The error is a problem.
-func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why Why, maxSilence time.Duration) (runs.Stopped, error) {
+func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why api.Why, maxSilence time.Duration) (runs.Stopped, error) {
 	c, err := g.newCancel(ctx, id, why)
 	if err != nil {
 		return runs.Stopped{}, err
@@ -262,9 +262,6 @@ func (g *Gateway) stopRun(ctx context.Context, n *cluster.Node, id string, why W
 		return runs.Stopped{}, problemOfSilence(errors.New("the gateway stops, so the cancel may not be stored"))
 	}
 }
-
-// HeaderMaxSilence asks the route that cancels a run not to wait long for a silent party.
-const HeaderMaxSilence = "X-Tandem-Max-Silence"
 
 // leastSilence keeps a client from making the gateway probe nodes without a pause.
 const leastSilence = 400 * time.Millisecond

@@ -86,7 +86,7 @@ func TestMCP_aFailedRunShowsItsTraceAndNotItsInput(t *testing.T) {
 	tool := mcptool.Tool{Description: "Fails.", Actor: "broken", Args: mcptool.Args{{"{database}"}}, Stdin: "{password}", Detach: true}
 	ordered := tool
 	ordered.Group = "{database}"
-	w := newRegistered(t, Config{Tools: mcptool.Set{"started": tool, "queued": ordered}})
+	w := newRegistered(t, Config{Tools: offer(mcptool.Set{"started": tool, "queued": ordered})})
 	w.spawnBroken()
 	s := w.agent("2026-07-28", nil)
 	for _, name := range []string{"started", "queued"} {

@@ -20,20 +20,10 @@ const (
 	maxScheduleBody = 32 << 10
 )
 
-// CodeScheduleNotFound is the code of the problem that an owner has no schedule with that name.
-const CodeScheduleNotFound = "schedule-not-found"
-
 // A Schedule describes a schedule.
 type Schedule struct {
 	API string `json:"api" enum:"v1"`
 	queue.ScheduleState
-}
-
-// Schedules lists schedules.
-type Schedules struct {
-	API       string                `json:"api" enum:"v1"`
-	Schedules []queue.ScheduleState `json:"schedules"`
-	Next      string                `json:"next,omitempty" doc:"If limit has left some out, the value of after for the next page."`
 }
 
 func (g *Gateway) registerSchedules(routes huma.API) {
@@ -72,7 +62,7 @@ type listSchedulesInput struct {
 	After string `query:"after" maxLength:"1024" doc:"The member next of the previous page."`
 }
 
-func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*output[Schedules], error) {
+func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*output[api.Schedules], error) {
 	by, err := ownerFor(ctx, in.By, tokens.Observe)
 	if err != nil {
 		return nil, err
@@ -83,12 +73,12 @@ func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*o
 	}
 	only := queue.ScheduleFilter{Name: in.Name, Actor: actorname.Canonical(in.Actor)}
 	all, next, err := schedulesOf(ctx, n).List(ctx, schedules.Query{Owner: by, Only: only, After: in.After, Limit: in.Limit})
-	return &output[Schedules]{Schedules{apiVersion, all, next}}, explainSchedule(err)
+	return &output[api.Schedules]{api.Schedules{apiVersion, all, next}}, explainSchedule(err)
 }
 
 type putScheduleInput struct {
 	Name string `path:"name" doc:"Letters, digits, dots, colons, hyphens and underscores. Each owner has names of their own."`
-	Claim
+	api.Claim
 	Body schedules.Definition
 }
 
@@ -109,7 +99,7 @@ func (g *Gateway) putSchedule(ctx context.Context, in *putScheduleInput) (*outpu
 type changeScheduleInput struct {
 	Name string `path:"name" maxLength:"512" doc:"The name of the schedule, percent-encoded. It is POOL%2FFUNCTION for one that a function declares."`
 	By   string `query:"by" maxLength:"255" doc:"Its owner. The default is that of the client, or the app that declares it."`
-	Claim
+	api.Claim
 }
 
 // changeSchedule applies action to a schedule. The client must own that, or have the scope others.
@@ -140,7 +130,7 @@ func explainSchedule(err error) error {
 	case err == nil:
 		return nil
 	case queue.IsRefused(err, queue.Unknown):
-		return web.Problemf(http.StatusNotFound, CodeScheduleNotFound, "%v", err).WithHint("GET " + pathSchedules + " lists the schedules")
+		return web.Problemf(http.StatusNotFound, api.CodeScheduleNotFound, "%v", err).WithHint("GET " + pathSchedules + " lists the schedules")
 	case queue.IsRefused(err, queue.Invalid):
 		return web.Problemf(http.StatusBadRequest, "invalid", "%v", err)
 	case queue.IsRefused(err, queue.Full):

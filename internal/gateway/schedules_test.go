@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -35,7 +36,7 @@ func TestSchedules_belongToTheirOwner(t *testing.T) {
 	w := newRegistered(t, Config{Tokens: people(t)})
 	w.expect(200, `-01-01T00:00:00Z"`, "PUT /v1/schedules/s", yearly, as("alice"))
 	w.expect(200, `"schedules":[]`, "GET /v1/schedules", "", as("bob"))
-	w.expect(404, CodeScheduleNotFound, "DELETE /v1/schedules/s", "", as("bob"))
+	w.expect(404, api.CodeScheduleNotFound, "DELETE /v1/schedules/s", "", as("bob"))
 	w.expect(403, "", "POST /v1/schedules/math%2Fdouble/run", "", as("bob"))
 
 	var s Schedule
@@ -102,7 +103,7 @@ func TestSchedules_haveNoPagesUnlessTheClientAsks(t *testing.T) {
 		"": "abc", "limit=2": "ab bob/b", "limit=3": "abc", "limit=2&after=bob/b": "c", "after=alice/a": "abc",
 		"name=b": "b", "name=x": "", "actor=math": "abc", "actor=other": "",
 	} {
-		var page Schedules
+		var page api.Schedules
 		err := json.Unmarshal([]byte(w.expect(200, "", "GET /v1/schedules?"+query, "", as("bob"))), &page)
 		var names strings.Builder
 		for _, s := range page.Schedules {

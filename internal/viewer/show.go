@@ -13,7 +13,7 @@ func Show[T any](v Viewer, document T) T {
 	return document
 }
 
-// Filter returns document as the client of the request of ctx may see it. It is the filter of [web.NewAPI].
+// Filter returns document as the client of the request of ctx may see it. It is the filter of [openapi.New].
 func Filter(ctx context.Context, document any) any { return Show(Of(ctx), document) }
 
 // redact clears the fields in value that v may not see. allowed is the level of the record around value. It replaces

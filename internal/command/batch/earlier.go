@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -158,7 +158,7 @@ const maxCancels = 64
 func cancelRuns(ctx context.Context, c remote.Cluster, all []journal.Run, reason string, kill bool) error {
 	var g errgroup.Group
 	g.SetLimit(maxCancels)
-	why := gateway.Why{Reason: reason, Kill: kill, Wave: identity.New().String()} // The requests are one cancel.
+	why := api.Why{Reason: reason, Kill: kill, Wave: identity.New().String()} // The requests are one cancel.
 	for _, run := range all {
 		if run.ID != (identity.UUID{}) && ctx.Err() == nil {
 			g.Go(func() error { return remote.Cancel(ctx, c, run, why) })

@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -20,7 +20,7 @@ import (
 // A cancellation holds the flags of cancel.
 type cancellation struct {
 	*connection
-	why   gateway.Why
+	why   api.Why
 	by    string // the owner whose work is canceled, if there is no argument
 	label string
 	all   bool

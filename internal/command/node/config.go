@@ -67,12 +67,12 @@ func localKeys() []settings.Key {
 // read reads the given settings, or the settings file at path, if path is not empty, and the pools and tools in them.
 // The directories of pools are relative to that of the file.
 func (o *options) read(path string) (*settings.File, error) {
-	sections := map[string]any{"pools": &o.Pools, "tools": &o.Tools}
+	sections := map[string]any{"pools": &o.Pools, "tools": &o.offered.Tools}
 	if o.given != nil {
 		file, err := settings.DecodeJSON("standard input", o.given, localKeys(), sections)
-		for name, t := range o.Tools {
+		for name, t := range o.offered.Tools {
 			if cfg, ok := o.Pools[t.ActorOf(name)]; ok && t.IsFunction() && cmp.Or(cfg.Protocol, pool.Worker) == pool.Worker {
-				o.Tools[name] = t.ForApp()
+				o.offered.Tools[name] = t.ForApp()
 			}
 		}
 		return file, err
@@ -111,6 +111,9 @@ func (l *Launcher) load(ctx context.Context, stderr io.Writer) (settings.List, e
 		}
 		return all, all.WithOrigin(flag, err)
 	}
+	if err := l.offered.CheckTools(); err != nil {
+		return all, err
+	}
 	if l.Actors, err = builtInActors(l.actorNames); err != nil {
 		return all, all.WithOrigin("actor", err)
 	}
@@ -119,7 +122,7 @@ func (l *Launcher) load(ctx context.Context, stderr io.Writer) (settings.List, e
 	}
 	var ofApps settings.List
 	l.Pools, ofApps, err = l.apps.load(ctx, l.Pools, stderr)
-	l.AppTools = l.apps.announcements
+	l.offered.AppTools = l.apps.announcements
 	return append(all, ofApps...), err
 }
 
@@ -160,7 +163,7 @@ $TANDEM_LIMITS_BUFFER, and so on.`,
 				all[i].Value = address.Hide(all[i].Value)
 			}
 		}
-		for _, warning := range l.Tools.Warnings(l.Pools) {
+		for _, warning := range l.offered.Tools.Warnings(l.Pools) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: tools.%s\n", warning)
 		}
 		return out.Print(cmd.OutOrStdout(), all)

@@ -134,6 +134,8 @@ func (l *Launcher) Run(ctx context.Context, stderr io.Writer, run func(context.C
 		otelsetup.ReportStart()
 	}
 	cfg.Logger = otelsetup.Logger(log)
+	reloads.tools.Replace(l.offered, cfg.Pools, cfg.Logger)
+	cfg.Toolset = &reloads.tools
 	memlimit.Apply()
 	memlimit.AllowHeadroom()
 	err = fitToProgram(run(ctx, cfg))

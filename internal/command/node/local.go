@@ -234,7 +234,7 @@ func (l *local) load(cmd *cobra.Command) error {
 	n.apps.names = l.apps
 	n.apps.python = l.python
 	_, err := n.load(cmd.Context(), cmd.ErrOrStderr())
-	l.pools, l.tools = n.Pools, append(slices.Sorted(maps.Keys(n.Tools)), n.apps.tools...)
+	l.pools, l.tools = n.Pools, append(slices.Sorted(maps.Keys(n.offered.Tools)), n.apps.tools...)
 	return err
 }
 

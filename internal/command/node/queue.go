@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/remote"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
@@ -58,7 +58,7 @@ runs will be settled. Through a gateway, the token needs the scope observe.
 }
 
 // A queueList describes the queues, with the methods that package cli needs to print it.
-type queueList gateway.Queues
+type queueList api.Queues
 
 // Table has a row for each name.
 func (l queueList) Table() cli.Table {

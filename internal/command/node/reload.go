@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/node/toolset"
 	"github.com/tandem-actors/tandem/internal/process"
 )
 
@@ -66,6 +67,7 @@ type reloader struct {
 	base     options       // before variables, the file and the apps were read; each reload begins with these
 	initial  settings.List // the settings with which the node has started
 	apps     imported      // from the import whose workers run now
+	tools    toolset.Set
 	signals  chan os.Signal
 	tried    os.FileInfo // the file just before it was last read; nil if it was missing
 
@@ -201,7 +203,8 @@ func (l *reloader) reload(ctx context.Context, n runner.ReadyNode, replaceAll bo
 		l.code = found
 	}
 	l.apps = next.apps.imported
-	err = errors.Join(err, n.UpdateTools(ctx, next.Workload))
+	l.tools.Replace(next.offered, next.Pools, n.Logger()) // After the pools, so that no tool lacks its pool.
+	err = errors.Join(err, l.tools.Announce(ctx, n.Cluster()))
 	if changed := l.initial.Changed(all); len(changed) > 0 {
 		// Log: A reload applies only pools and tools. `reason` lists the other settings that differ.
 		n.Logger().Warn("changed settings need a restart", slog.String("reason", strings.Join(changed, ", ")))
@@ -209,7 +212,7 @@ func (l *reloader) reload(ctx context.Context, n runner.ReadyNode, replaceAll bo
 	if err == nil {
 		// Log: The pools and tools of the settings file apply. `reason` lists the pools that were started, changed or
 		// removed.
-		n.Logger().Info(msgReloaded, slog.String("reason", cmp.Or(strings.Join(changes, ", "), "no pool has changed")), slog.Int("tools", len(next.Tools)+len(next.apps.tools)))
+		n.Logger().Info(msgReloaded, slog.String("reason", cmp.Or(strings.Join(changes, ", "), "no pool has changed")), slog.Int("tools", len(next.offered.Tools)+len(next.apps.tools)))
 	}
 	return true, err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/node/toolset"
 )
 
 const usagePool = "run a pool that starts a program for each job, given as `NAME=COMMAND`; it may be repeated"
@@ -20,6 +21,7 @@ const usageLostAfter = "stop a run when the registrars have not confirmed it for
 type options struct {
 	runner.Config
 
+	offered     toolset.Config
 	file        string // path of the settings file
 	given       []byte // settings as JSON, in place of the file
 	isEmpty     bool   // whether the file has no settings

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -150,7 +151,7 @@ func (s changedSchedule) Table() cli.Table {
 func (s changedSchedule) Names() iter.Seq[string] { return cli.One(s.Name) }
 
 // A scheduleList is a list of schedules, with the methods that package cli needs to print it.
-type scheduleList gateway.Schedules
+type scheduleList api.Schedules
 
 // Table has a row for each schedule.
 func (l scheduleList) Table() cli.Table {

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
@@ -29,7 +30,7 @@ type Canceled struct {
 	IsAccepted bool     // The cancel of an owner has reached the whole cluster, although work may still be ending.
 }
 
-func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (Canceled, error) {
+func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why api.Why) (Canceled, error) {
 	ctx, stop := withGatewayTimeout(ctx, c.gw, CancelTimeout)
 	defer stop()
 	answer, err := c.gw.CancelActor(ctx, name, all, why)
@@ -64,7 +65,7 @@ func failedCancel(ctx context.Context, err error) (Canceled, error) {
 
 // CancelActor first looks for the actor, because the error of the cancel alone does not tell a misspelled name, or a
 // registrar that is away, from an actor that has just ended.
-func (c *joined) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (Canceled, error) {
+func (c *joined) CancelActor(ctx context.Context, name string, all bool, why api.Why) (Canceled, error) {
 	if journal.IsID(name) { // The cancel of an id must not wait for a search among the holders of names.
 		if _, err := c.node.Find(ctx, name); errors.Is(err, cluster.ErrNotFound) {
 			return Canceled{}, classifiedError{err, ErrNoMatch}
@@ -82,7 +83,7 @@ func (c *joined) CancelActor(ctx context.Context, name string, all bool, why gat
 	return result, err
 }
 
-func (c viaGateway) CancelID(ctx context.Context, id string, why gateway.Why) (runs.Stopped, error) {
+func (c viaGateway) CancelID(ctx context.Context, id string, why api.Why) (runs.Stopped, error) {
 	hintKill := "end it at once with: tandem cancel " + id
 	if why.Chain {
 		hintKill += " --chain"
@@ -111,7 +112,7 @@ func (c viaGateway) CancelID(ctx context.Context, id string, why gateway.Why) (r
 	return runs.Stopped{}, err
 }
 
-func (c viaGateway) CancelOwner(ctx context.Context, owner string, why gateway.Why) (Canceled, error) {
+func (c viaGateway) CancelOwner(ctx context.Context, owner string, why api.Why) (Canceled, error) {
 	ctx, stop := context.WithTimeout(ctx, CancelTimeout)
 	defer stop()
 	answer, err := c.gw.CancelOwner(ctx, owner, why)

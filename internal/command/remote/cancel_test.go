@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -27,7 +27,7 @@ func joinAs(t *testing.T, name string) *cluster.Node {
 func TestJoined_cancelsAsItsOwnNode(t *testing.T) {
 	t.Parallel()
 	ctx, n := testkit.Soon(t), joinAs(t, "ann")
-	why := gateway.Why{Reason: strings.Repeat("x", 1025)} // A gateway elsewhere refuses so much.
+	why := api.Why{Reason: strings.Repeat("x", 1025)} // A gateway elsewhere refuses so much.
 	for _, name := range []string{"plain", "..", "a/b ?%", "/"} {
 		p, err := n.Spawn(ctx, name)
 		if err != nil {

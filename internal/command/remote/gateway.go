@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -160,7 +160,7 @@ func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
 	defer stop()
 	e.Refusal = Denied
-	return cli.Errorf(cli.Failed, hint, "%w", errors.Join(why, c.cancelRun(ctx, e.run, gateway.Why{Reason: why.Error()})))
+	return cli.Errorf(cli.Failed, hint, "%w", errors.Join(why, c.cancelRun(ctx, e.run, api.Why{Reason: why.Error()})))
 }
 
 // runMatchesRequest reports whether the run shows the options that were sent for it in headers.
@@ -253,7 +253,7 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 
 // cancel cancels the work whose id arrives on ids. If it cannot, it calls abort, which closes the connection.
 func (c viaGateway) cancel(ctx context.Context, e *execution, ids <-chan string, cause error, abort context.CancelCauseFunc) {
-	why := gateway.Why{Reason: cause.Error(), Kill: e.Kill}
+	why := api.Why{Reason: cause.Error(), Kill: e.Kill}
 	if group, ok := errors.AsType[waveError](cause); ok {
 		why.Wave = group.wave.String()
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -128,7 +128,7 @@ func (c viaGateway) arguments(ctx context.Context, run journal.Run) []byte {
 	return args
 }
 
-func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, why gateway.Why) error {
+func (c viaGateway) cancelRun(ctx context.Context, run journal.Run, why api.Why) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -158,14 +158,14 @@ func (c viaGateway) awaitUnresponsive(ctx context.Context) error {
 }
 
 func (c viaGateway) CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error) {
-	answer, err := c.gw.CancelRun(ctx, batch.String(), gateway.Why{Reason: reason, Kill: kill})
+	answer, err := c.gw.CancelRun(ctx, batch.String(), api.Why{Reason: reason, Kill: kill})
 	if answer.Canceled == nil {
 		return 0, ExplainGateway(err)
 	}
 	return *answer.Canceled, nil
 }
 
-func (c viaGateway) Explain(ctx context.Context, id string) (*gateway.Explained, error) {
+func (c viaGateway) Explain(ctx context.Context, id string) (*api.Explained, error) {
 	x, err := c.gw.Explain(ctx, id)
 	if c.gw.IsInProcess() && hasCode(err, job.CodeUnreachable) {
 		return x, cli.Errorf(cli.Unreachable, "ask a registrar by HTTP, with --registrar or $REGISTRAR_ADDR", "%w", err)

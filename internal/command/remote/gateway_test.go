@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 )
 
@@ -47,7 +47,7 @@ func TestCancelID_saysWhyTheGatewayFoundNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer gw.Close()
-	_, err = Through(gw).CancelID(t.Context(), "3f2a91c4", gateway.Why{})
+	_, err = Through(gw).CancelID(t.Context(), "3f2a91c4", api.Why{})
 	if failure, ok := errors.AsType[*cli.Error](err); !ok || !strings.Contains(failure.Error(), "scope cancel") {
 		t.Errorf("got %#v, want the gateway's text", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/failures"
@@ -198,7 +199,7 @@ func (c *joined) arguments(ctx context.Context, run journal.Run) []byte {
 	return record.Args
 }
 
-func (c *joined) cancelRun(ctx context.Context, run journal.Run, why gateway.Why) error {
+func (c *joined) cancelRun(ctx context.Context, run journal.Run, why api.Why) error {
 	_, err := runs.Client{Node: c.node, Kill: why.Kill, Wave: why.WaveID()}.Cancel(ctx, run, why.Reason)
 	return err
 }

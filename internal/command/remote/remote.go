@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/command/transfer"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -40,13 +40,13 @@ type Cluster interface {
 	// Queues counts the queued runs of each name.
 	Queues(ctx context.Context) (queue.Status, error)
 	// Explain says who has stopped what has that id.
-	Explain(ctx context.Context, id string) (*gateway.Explained, error)
+	Explain(ctx context.Context, id string) (*api.Explained, error)
 	// CancelActor cancels the newest actor of that name, or all of them.
-	CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (Canceled, error)
+	CancelActor(ctx context.Context, name string, all bool, why api.Why) (Canceled, error)
 	// CancelID cancels whatever has that id, and waits for its end.
-	CancelID(ctx context.Context, id string, why gateway.Why) (runs.Stopped, error)
+	CancelID(ctx context.Context, id string, why api.Why) (runs.Stopped, error)
 	// CancelOwner cancels all work of owner, and waits for its end.
-	CancelOwner(ctx context.Context, owner string, why gateway.Why) (Canceled, error)
+	CancelOwner(ctx context.Context, owner string, why api.Why) (Canceled, error)
 	// CancelBatch cancels the runs of a batch as one cancel, and returns their number when they have ended.
 	CancelBatch(ctx context.Context, batch identity.UUID, reason string, kill bool) (int, error)
 	// Batches returns the client for batches.
@@ -72,7 +72,7 @@ type Cluster interface {
 	// tieRun makes run end with the job of this process, if there is one, while it is followed in the returned ctx.
 	tieRun(ctx context.Context, run journal.Run, kill bool) (_ context.Context, untie func())
 	// cancelRun cancels a run, and waits for its end.
-	cancelRun(ctx context.Context, run journal.Run, why gateway.Why) error
+	cancelRun(ctx context.Context, run journal.Run, why api.Why) error
 }
 
 // A Job is work for an actor.

@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -188,7 +188,7 @@ func (e *execution) cancelRun(ctx context.Context, f *follower) error {
 	why := context.Cause(ctx)
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), job.MaxCleanup)
 	defer stop()
-	if err := e.cluster.cancelRun(ctx, e.run, gateway.Why{Reason: why.Error(), Kill: e.Kill}); err != nil {
+	if err := e.cluster.cancelRun(ctx, e.run, api.Why{Reason: why.Error(), Kill: e.Kill}); err != nil {
 		fmt.Fprint(e.Stderr, cli.Text(fmt.Sprintf(cli.Named("the run may go on: %v\nend it with: tandem cancel %s"), err, journal.Short(e.run.ID))))
 	} else if f != nil {
 		f.isLeaving = true
@@ -214,7 +214,7 @@ const HintDigits = "give more digits; the last ones differ most, since ids begin
 const hintUnconfirmed = "see what runs with: tandem runs; and which nodes are up with: tandem nodes"
 
 // Cancel cancels a run, and waits for its end. If its node is silent, the cancel is kept, and the error says so.
-func Cancel(ctx context.Context, c Cluster, run journal.Run, why gateway.Why) error {
+func Cancel(ctx context.Context, c Cluster, run journal.Run, why api.Why) error {
 	return c.cancelRun(ctx, run, why)
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 )
@@ -23,7 +23,7 @@ func WithSchedules(ctx context.Context, to Cluster, ask func(context.Context, Sc
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.Canceled):
 		return context.Cause(ctx)
-	case hasCode(err, gateway.CodeScheduleNotFound):
+	case hasCode(err, api.CodeScheduleNotFound):
 		return cli.Errorf(cli.NotFound, "list the schedules with: tandem schedule list; --by OWNER takes that of somebody else", "%w", err)
 	case hasCode(err, job.CodeNoDispatcher):
 		return cli.Errorf(cli.Unreachable, "nothing has changed; tandem check says why", "%w", err)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -54,8 +54,8 @@ func (*history) Find(_ context.Context, id string) (journal.Run, error) {
 	return journal.Run{}, &runs.UnknownError{ID: id}
 }
 
-func (h *history) Explain(context.Context, string) (*gateway.Explained, error) {
-	return &gateway.Explained{Explanation: journal.Explanation{ID: h.runs[0].Batch.String(), Of: runs.KindBatch}}, h.doubt
+func (h *history) Explain(context.Context, string) (*api.Explained, error) {
+	return &api.Explained{Explanation: journal.Explanation{ID: h.runs[0].Batch.String(), Of: runs.KindBatch}}, h.doubt
 }
 
 func TestWait_takesABatchByItsLastDigits(t *testing.T) {

@@ -12,90 +12,46 @@ import (
 
 	"go.opentelemetry.io/otel/propagation"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
-	"github.com/tandem-actors/tandem/internal/runproto/owners"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // answerTimeout is how long one try waits for a gateway that makes no progress. It leaves time for another gateway.
 const answerTimeout = 20 * time.Second
 
-// Attach lets n, which has a manager of runs, carry out its own requests and those of other nodes.
-func Attach(n *cluster.Node) error {
-	return n.Internal(door.Key{}).AttachBackends(func(mayWait context.Context, isForMachines bool) runapi.Backend {
-		local := gateway.ForPrograms(mayWait, n)
-		return nodeBackend{Backend{client.InProcess(local), local}, n, isForMachines}
-	})
-}
-
-// A nodeBackend carries out requests with the key of its node.
-type nodeBackend struct {
-	Backend
-	node          *cluster.Node
-	isForMachines bool // The sender may be a machine, which must gain no right by asking a server.
-}
-
-// Try implements [runapi.Backend]. The owner of a list, or of a request about schedules, is the one that its sender names in
-// Config.Owner, so the rule for pools that name their owner applies; see package owners.
-func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
-	if !isAboutOwner(r.Op) {
-		return b.Backend.Try(ctx, r)
-	}
-	if identity.CheckName(r.Owner) != nil { // It becomes part of a subject, whose length is limited.
-		return runapi.Fail(runapi.Misuse, "%.40q is no name of an owner", r.Owner)
-	}
-	q, self := queue.ClientOf(b.node.Journal()), b.node.ID().Node.UUID
-	if b.isForMachines {
-		access, err := owners.Ask(ctx, q.Bus, q.Realm, self, r.Owner)
-		if err != nil {
-			return runapi.Outage(false, "no server says whether this node may work for %q; they are down, or need an update: %v", r.Owner, err)
-		}
-		isShared := r.Op.IsAboutSchedules() && r.Owner == runapi.DefaultOwner
-		if access == owners.ClosedLogin || access != owners.Open && !isShared {
-			return runapi.DenyOwner(r.Owner)
-		}
-	}
-	release, err := owners.Claim(q.Bus, q.Realm, self, r.Owner)
-	if err != nil {
-		return runapi.Outage(false, "%v", err)
-	}
-	defer release()
-	return b.Backend.Try(ctx, r)
-}
-
-// isAboutOwner reports whether op finds work by its owner, and not by an id.
-func isAboutOwner(op runapi.Op) bool { return op == runapi.List || op.IsAboutSchedules() }
-
 // A Backend implements [runapi.Backend]. If a request has an Owner, it sees only that owner's runs and schedules, whatever
 // the token of Gateway allows.
 type Backend struct {
 	Gateway *client.Client
-	local   *gateway.Local // Nil unless Gateway is in this process.
+	Local   Local // Nil unless Gateway is in this process.
+}
+
+// A Local is a gateway in this process, which queues runs without HTTP.
+type Local interface {
+	Queue(ctx context.Context, r api.NewRun) (journal.Run, error)
 }
 
 // A try is one request on its way.
 type try struct {
 	runapi.Request
 	gw    *client.Client
-	local *gateway.Local // It may be nil.
+	local Local // It may be nil.
 }
 
 // Try implements [runapi.Backend].
 func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
-	t := &try{r, b.Gateway, b.local}
-	if r.Op != runapi.Queue || b.local == nil { // Only that needs no HTTP.
-		ctx = client.WithHeader(gateway.WithSender(ctx, r.Sender), t.header(ctx))
+	t := &try{r, b.Gateway, b.Local}
+	if r.Op != runapi.Queue || b.Local == nil { // Only that needs no HTTP.
+		ctx = client.WithHeader(api.WithSender(ctx, r.Sender), t.header(ctx))
 	}
 	if r.Op != runapi.Call && r.Op != runapi.Cancel { // These last as long as the work, which the gateway limits.
 		limited, stop := lag.WithTimeout(ctx, r.Poll+answerTimeout)
@@ -150,7 +106,7 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 		page, err := t.gw.ReadAfter(ctx, t.Awaited, t.Part, t.From)
 		return runapi.Answer{Result: page}, err
 	case runapi.Cancel:
-		_, err := t.gw.CancelRun(ctx, t.Run.String(), gateway.Why{Reason: t.Reason, Kill: t.Kill, Tree: true, Chain: t.IsChain})
+		_, err := t.gw.CancelRun(ctx, t.Run.String(), api.Why{Reason: t.Reason, Kill: t.Kill, Tree: true, Chain: t.IsChain})
 		return runapi.Answer{}, err
 	default:
 		return runapi.Fail(runapi.Misuse, "this release does not know the request %.40q: upgrade the servers", t.Op), nil
@@ -169,7 +125,7 @@ func (t *try) header(ctx context.Context) http.Header {
 	}
 	// The gateway then names the silent party before the time is up.
 	if deadline, ok := ctx.Deadline(); ok && t.Op == runapi.Cancel {
-		h.Set(gateway.HeaderMaxSilence, fmt.Sprintf("%dms", max(1, time.Until(deadline).Milliseconds())))
+		h.Set(api.HeaderMaxSilence, fmt.Sprintf("%dms", max(1, time.Until(deadline).Milliseconds())))
 	}
 	if t.IsBytes {
 		h.Set("Content-Type", web.Bytes)

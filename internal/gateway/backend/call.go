@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/actor/driver"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
@@ -97,7 +97,7 @@ func (t *try) passCancel(ctx, request context.Context, ids <-chan string, abort 
 	case <-grace.Done():
 	case id := <-ids:
 		reason, isKill := driver.ReasonOf(context.Cause(ctx))
-		_, _ = t.gw.CancelID(grace, id, gateway.Why{Reason: reason, Kill: isKill}) // If it fails, abort cancels the work.
+		_, _ = t.gw.CancelID(grace, id, api.Why{Reason: reason, Kill: isKill}) // If it fails, abort cancels the work.
 		<-grace.Done()
 	}
 }
@@ -128,7 +128,7 @@ func (t *try) read(s *client.Stream, a *runapi.Answer) (end client.Frame, _ erro
 }
 
 // outputOf returns the output of the last attempt of a program whose run has ended.
-func (t *try) outputOf(ctx context.Context, state *gateway.RunState) (a runapi.Answer, err error) {
+func (t *try) outputOf(ctx context.Context, state *api.RunState) (a runapi.Answer, err error) {
 	s, err := t.gw.Events(ctx, t.Run, runs.View{})
 	if err != nil {
 		return a, err

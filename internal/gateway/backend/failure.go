@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/release"
-	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -105,7 +104,7 @@ func kindOf(p *web.Problem) (_ runapi.Kind, hint string) {
 		return runapi.NotFound, "start an actor of that name first, or see the names with: tandem actors"
 	case job.CodeEndpointNotFound:
 		return runapi.NoEndpoint, "see the endpoints with: tandem actors -o wide"
-	case codeRunNotFound, gateway.CodeScheduleNotFound:
+	case codeRunNotFound, api.CodeScheduleNotFound:
 		return runapi.NotFound, ""
 	case job.CodeNotAllowed:
 		return runapi.Denied, ""

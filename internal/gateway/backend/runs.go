@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -180,7 +180,7 @@ func plainRun(r *journal.Run) runapi.Run {
 }
 
 // failureOfRun returns how a run has ended, or nil if it has succeeded or is still open.
-func failureOfRun(s *gateway.RunState) *runapi.Failure {
+func failureOfRun(s *api.RunState) *runapi.Failure {
 	if s.State == journal.RunOK || !s.IsOver() {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -58,12 +58,12 @@ func (c *Client) ChangeBatch(ctx context.Context, ref batches.Ref, change batche
 // SizeBatch sets the size of a batch for the owner of the client.
 func (c *Client) SizeBatch(ctx context.Context, s queue.Size) error {
 	r := batchRequest(http.MethodPost, batches.Ref{Text: s.Batch.String()}, "/size", "size", strconv.Itoa(s.Jobs), "stopped", strconv.FormatBool(s.Stopped))
-	return c.call(ctx, r, new(gateway.SizedBatch))
+	return c.call(ctx, r, new(api.SizedBatch))
 }
 
 // CancelBatch cancels the runs of a batch, and returns when their work has ended.
-func (c *Client) CancelBatch(ctx context.Context, ref batches.Ref, reason string, kill bool) (answer gateway.CanceledBatch, err error) {
-	why := c.queryOf(gateway.Why{Reason: reason, Kill: kill})
+func (c *Client) CancelBatch(ctx context.Context, ref batches.Ref, reason string, kill bool) (answer api.CanceledBatch, err error) {
+	why := c.queryOf(api.Why{Reason: reason, Kill: kill})
 	err = c.call(ctx, batchRequest(http.MethodDelete, ref, "", "reason", why.Get("reason"), "kill", why.Get("kill")), &answer)
 	return answer, err
 }
@@ -95,7 +95,7 @@ func retryBody(retry batches.Retry) []byte {
 
 // Release lets runs begin that are on hold, and returns their number.
 func (c *Client) Release(ctx context.Context, r batches.Release) (int, error) {
-	var answer gateway.Released
+	var answer api.Released
 	query := withoutEmpty("all", strconv.FormatBool(r.All), "run", r.Run, "batch", r.Batch, "actor", r.Actor, "by", r.By)
 	err := c.call(ctx, request{method: http.MethodPost, path: "/v1/queue/release", query: query}, &answer)
 	return answer.Released, err

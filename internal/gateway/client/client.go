@@ -20,7 +20,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
@@ -77,7 +76,7 @@ func New(addr, claim string) (*Client, error) {
 }
 
 // InProcess returns a client of l. It need not be closed.
-func InProcess(l *gateway.Local) *Client { return &Client{base: "http://in-process", inProcess: l} }
+func InProcess(l http.RoundTripper) *Client { return &Client{base: "http://in-process", inProcess: l} }
 
 // IsInProcess reports whether the gateway is a part of this process.
 func (c *Client) IsInProcess() bool { return c.inProcess != nil }
@@ -124,7 +123,7 @@ func (c *Client) Check(ctx context.Context) error {
 	if err := c.call(ctx, request{method: http.MethodGet, path: "/openapi.json"}, &document); err != nil {
 		return err
 	}
-	if document.Info.Title != gateway.Title {
+	if document.Info.Title != api.Title {
 		return ErrNoGateway
 	}
 	_, err := c.Runs(ctx, journal.RunQuery{Limit: 1})
@@ -140,7 +139,7 @@ func (c *Client) Ping(ctx context.Context) error {
 }
 
 // CancelActor cancels the newest actor of that name, or all of them.
-func (c *Client) CancelActor(ctx context.Context, name string, all bool, why gateway.Why) (answer gateway.Canceled, err error) {
+func (c *Client) CancelActor(ctx context.Context, name string, all bool, why api.Why) (answer api.Canceled, err error) {
 	query := c.queryOf(why)
 	if all {
 		query.Set("all", "true")
@@ -150,13 +149,13 @@ func (c *Client) CancelActor(ctx context.Context, name string, all bool, why gat
 }
 
 // CancelID cancels the request, context or actor with that id.
-func (c *Client) CancelID(ctx context.Context, id string, why gateway.Why) (answer gateway.Canceled, err error) {
+func (c *Client) CancelID(ctx context.Context, id string, why api.Why) (answer api.Canceled, err error) {
 	err = c.cancel(ctx, "/v1/contexts/", id, why, &answer)
 	return answer, err
 }
 
 // CancelOwner cancels all work of owner.
-func (c *Client) CancelOwner(ctx context.Context, owner string, why gateway.Why) (answer gateway.CanceledWork, err error) {
+func (c *Client) CancelOwner(ctx context.Context, owner string, why api.Why) (answer api.CanceledWork, err error) {
 	query := c.queryOf(why)
 	query.Set("by", owner)
 	err = c.delete(ctx, "/v1/contexts", query, &answer)
@@ -190,13 +189,13 @@ func (r *CanceledRuns) work() runs.Stopped {
 }
 
 // CancelRun cancels what has that id, and returns when its work has ended.
-func (c *Client) CancelRun(ctx context.Context, id string, why gateway.Why) (run CanceledRuns, err error) {
+func (c *Client) CancelRun(ctx context.Context, id string, why api.Why) (run CanceledRuns, err error) {
 	err = c.cancel(ctx, "/v1/runs/", id, why, &run)
 	return run, err
 }
 
 // queryOf returns the query parameters that all cancels share. The claim travels in a header instead.
-func (c *Client) queryOf(why gateway.Why) url.Values {
+func (c *Client) queryOf(why api.Why) url.Values {
 	if !c.IsInProcess() {
 		why.Reason = fmt.Sprintf("%.1024s", why.Reason) // Other gateways refuse a longer one.
 	}
@@ -222,7 +221,7 @@ func (c *Client) delete(ctx context.Context, path string, query url.Values, into
 }
 
 // cancel cancels the work with that id, below the path kind. If its stream is open, the same gateway gets the request.
-func (c *Client) cancel(ctx context.Context, kind, id string, why gateway.Why, into any) error {
+func (c *Client) cancel(ctx context.Context, kind, id string, why api.Why, into any) error {
 	r := request{method: http.MethodDelete, path: kind + url.PathEscape(id), query: c.queryOf(why), header: c.callHeader(ctx), work: id}
 	return c.call(ctx, r, into)
 }

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/lookup"
@@ -59,7 +58,7 @@ func TestClient_saysAfterAnInterruptThatWorkMayGoOn(t *testing.T) {
 	ctx, stop := context.WithCancelCause(t.Context())
 	stop(interrupt)
 	cancel := func(p *web.Problem) error {
-		_, err := (&Client{base: "http://in-process", inProcess: refusing{p}}).CancelRun(ctx, "3f2a91c4", gateway.Why{})
+		_, err := (&Client{base: "http://in-process", inProcess: refusing{p}}).CancelRun(ctx, "3f2a91c4", api.Why{})
 		return err
 	}
 	for _, route := range []lookup.Route{lookup.GatewayRun, lookup.GatewayCancel} {

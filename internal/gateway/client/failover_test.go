@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -121,7 +121,7 @@ func TestClient_sendsInputAndCancelsToTheGatewayOfTheWork(t *testing.T) {
 		t.Error("input has failed over, or another request has not")
 	}
 	f.expect(t, "/b/livez", "")
-	_, err = f.CancelID(t.Context(), s.ID, gateway.Why{})
+	_, err = f.CancelID(t.Context(), s.ID, api.Why{})
 	err = errors.Join(err, f.Send(t.Context(), s.ID, false, Messages{}))
 	f.expect(t, "/a/gateway/v1/contexts/id /a/gateway/v1/contexts/id/messages", "")
 	s.Close()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
@@ -25,7 +25,7 @@ func WithHeader(ctx context.Context, h http.Header) context.Context {
 }
 
 // Await returns the state of a run when that has ended, or after wait. withTree also waits for its descendants.
-func (c *Client) Await(ctx context.Context, run identity.UUID, wait time.Duration, withTree bool) (state gateway.RunState, err error) {
+func (c *Client) Await(ctx context.Context, run identity.UUID, wait time.Duration, withTree bool) (state api.RunState, err error) {
 	query := url.Values{"wait": {seconds(wait.Seconds())}, "tree": {strconv.FormatBool(withTree)}}
 	err = c.call(ctx, request{method: http.MethodGet, path: "/v1/runs/" + run.String(), query: query}, &state)
 	return state, err
@@ -37,7 +37,7 @@ const (
 	afterPageTime = 5 * time.Second
 )
 
-// ReadAfter returns the next lines of what a run has waited for. Only a client of [gateway.ForPrograms] can do that.
+// ReadAfter returns the next lines of what a run has waited for. Only a client of the gateway for programs can do that.
 func (c *Client) ReadAfter(ctx context.Context, a *attempt.Awaited, part string, from int) (page []byte, _ error) {
 	query := url.Values{"awaited": {string(must.Get(json.Marshal(a)))}, "part": {part}, "from": {strconv.Itoa(from)}}
 	resp, _, err := c.send(ctx, request{method: http.MethodGet, path: attempt.AfterPath, query: query})

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 )
@@ -28,7 +28,7 @@ func (c *Client) Jobs(ctx context.Context, q listing.Query) (list listing.List, 
 
 // Names returns the names of the actors that are up.
 func (c *Client) Names(ctx context.Context) ([]string, error) {
-	var answer gateway.ActorNames
+	var answer api.ActorNames
 	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/names"}, &answer)
 	return answer.Names, err
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
@@ -29,10 +28,10 @@ func (c *Client) QueueAs(ctx context.Context, actor string, id identity.UUID, sp
 	return run, err
 }
 
-// NewRun returns the request of [Client.QueueAs] for [gateway.Local.Queue]. key is as in the header Idempotency-Key.
-func NewRun(from runapi.Sender, actor string, id identity.UUID, key string, spec job.Spec) gateway.NewRun {
+// NewRun returns the request of [Client.QueueAs] for a gateway in this process. key is as in the header Idempotency-Key.
+func NewRun(from runapi.Sender, actor string, id identity.UUID, key string, spec job.Spec) api.NewRun {
 	roundDurations(&spec.Options)
-	return gateway.NewRun{Sender: from, ID: id, Actor: actor, Spec: spec, Key: key, Body: bodyOf(&spec)}
+	return api.NewRun{Sender: from, ID: id, Actor: actor, Spec: spec, Key: key, Body: bodyOf(&spec)}
 }
 
 // roundDurations takes a nanosecond from the few durations that seconds in a float cannot hold. Release 0.6.0 sends them

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 )
 
@@ -17,7 +17,7 @@ func bodyOf(spec *job.Spec) []byte {
 	if p == nil {
 		return spec.Arg
 	}
-	body := gateway.Program{Input: !spec.NoInput, Merge: p.Merge, Env: p.Env, Dir: p.Dir, Files: p.Files, Fetch: p.Fetch}
+	body := api.Program{Input: !spec.NoInput, Merge: p.Merge, Env: p.Env, Dir: p.Dir, Files: p.Files, Fetch: p.Fetch}
 	if slices.ContainsFunc(p.Args, func(arg []byte) bool { return !utf8.Valid(arg) }) {
 		body.ArgsBase64 = p.Args
 	} else {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -15,7 +15,7 @@ import (
 func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 	ctx, stop := lag.WithTimeout(ctx, pageTimeout)
 	defer stop()
-	var answer gateway.Queues
+	var answer api.Queues
 	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/queues"}, &answer)
 	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == "no-dispatcher" {
 		err = queue.ErrNoDispatcher

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -34,7 +34,7 @@ func (s Schedules) List(ctx context.Context, owner string) ([]queue.ScheduleStat
 }
 
 // Page returns one page of a list. Of q.Only, it applies Name and Actor.
-func (s Schedules) Page(ctx context.Context, q schedules.Query) (page gateway.Schedules, err error) {
+func (s Schedules) Page(ctx context.Context, q schedules.Query) (page api.Schedules, err error) {
 	r := request{method: http.MethodGet, path: pathSchedules}
 	r.query = withoutEmpty("by", q.Owner, "name", q.Only.Name, "actor", q.Only.Actor, "after", q.After, "limit", strconv.Itoa(q.Limit))
 	err = s.Client.call(ctx, r, &page)

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -30,7 +30,7 @@ const (
 // maxFrame limits the raw bytes of a frame.
 const maxFrame = 1 << 30
 
-// A Frame is a message of a [Stream]; see [gateway.Frame].
+// A Frame is a message of a [Stream]; see [api.Frame].
 type Frame struct {
 	Type     string
 	Context  string
@@ -41,7 +41,7 @@ type Frame struct {
 	Result   json.RawMessage
 	Problem  *web.Problem
 	Run      *journal.Run
-	Waiting  *gateway.Waiting
+	Waiting  *api.Waiting
 	Progress *journal.Progress
 	Exit     *job.Exit
 	Size     *int

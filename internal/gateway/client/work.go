@@ -12,7 +12,6 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -215,7 +214,7 @@ func (c *Client) Send(ctx context.Context, id string, isRun bool, m Messages) er
 	if m.IsLast {
 		r.query = url.Values{"end": {"true"}}
 	}
-	return c.call(ctx, r, new(gateway.Sent))
+	return c.call(ctx, r, new(api.Sent))
 }
 
 // Run returns the run whose id ends with id.
@@ -285,8 +284,8 @@ func queryOfRuns(q *journal.RunQuery) url.Values {
 }
 
 // Explain says who has stopped what has that id.
-func (c *Client) Explain(ctx context.Context, id string) (*gateway.Explained, error) {
-	x := new(gateway.Explained)
+func (c *Client) Explain(ctx context.Context, id string) (*api.Explained, error) {
+	x := new(api.Explained)
 	return x, c.call(ctx, request{method: http.MethodGet, path: "/v1/explain/" + segment(id)}, x)
 }
 

@@ -17,7 +17,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -31,11 +30,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
+	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
-	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -50,29 +48,9 @@ const (
 	maxClientName = 64 // bytes
 )
 
-// A Config says how to serve. All fields are required.
-type Config struct {
-	Jobs      *job.Table
-	Listeners job.Slots // for requests that wait for a change of the tools
-	// Room returns the memory for reading a run. It is held until request is done.
-	Room func(request context.Context) runs.Room
-	// StopRun cancels what has that id, if the client of ctx may, and waits for its end.
-	StopRun func(ctx context.Context, n *cluster.Node, id, reason string, kill, tree bool) (runs.Stopped, error)
-	// Lineage returns that of the job which has sent the request of ctx, if there is one.
-	Lineage func(ctx context.Context, n *cluster.Node, isQueued bool) (journal.Lineage, error)
-	// Origin returns ctx for work whose jobs may call others only while the token of the request is valid.
-	Origin func(ctx context.Context, n *cluster.Node, isRun bool) context.Context
-
-	Logger    *slog.Logger
-	Version   string        // the version that clients are told
-	Heartbeat time.Duration // how long an answer may be silent
-	MaxWait   time.Duration // how long a call may take, unless its tool has a timeout
-	MaxWatch  int           // how many cancels may be searched for or awaited after their requests were answered
-}
-
 // A Server answers the requests of MCP clients.
 type Server struct {
-	cfg        Config
+	cfg        mcphost.Host
 	sdk        *mcp.Server
 	handler    http.Handler
 	catalog    catalog
@@ -85,7 +63,7 @@ type Server struct {
 }
 
 // New returns a server without tools.
-func New(cfg Config) *Server {
+func New(cfg mcphost.Host) *Server {
 	s := &Server{cfg: cfg}
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	s.apps = apptools.NewWatcher(cfg.Logger, s.setAnnounced)
@@ -113,8 +91,20 @@ func (s *Server) Close() {
 	s.background.close()
 }
 
-// Serve answers r, whose body has been read, and runs its work through n. It returns when that work has ended.
-func (s *Server) Serve(w http.ResponseWriter, r *http.Request, n *cluster.Node, body Body) {
+// Serve implements [mcphost.Server]. It returns when the work of r has ended.
+func (s *Server) Serve(w http.ResponseWriter, r *http.Request, n *cluster.Node, data []byte, admit func() error) error {
+	body, err := ParseBody(data)
+	if body.StartsWork() {
+		err = admit()
+	}
+	if err == nil {
+		s.answer(w, r, n, body)
+	}
+	return err
+}
+
+// answer answers r, whose messages are those of body.
+func (s *Server) answer(w http.ResponseWriter, r *http.Request, n *cluster.Node, body Body) {
 	messages := body.messages
 	r = r.WithContext(web.WithOwnScope(r.Context(), tokens.Tools))
 	x := &exchange{ResponseWriter: w, request: r, node: n, mcpSession: r.Header.Get(headerMCPSession), messages: messages}

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -27,7 +28,7 @@ import (
 // A toolCall is one call of a tool.
 type toolCall struct {
 	result
-	cfg     *Config
+	cfg     *mcphost.Host
 	node    *cluster.Node
 	id      identity.UUID
 	by      string // the name of the client

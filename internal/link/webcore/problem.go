@@ -1,4 +1,4 @@
-// Package webcore has the parts of package web that need no HTTP framework. Each Go program can join a server, and so links
+// Package webcore has the parts of package web that the library needs. Each Go program can join a server, and so links
 // this package.
 package webcore
 

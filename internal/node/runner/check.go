@@ -67,9 +67,6 @@ func (c *Config) Check() (flag string, err error) {
 	if c.RunLogSize < runlog.MinSize {
 		return "run-log-size", usererr.Errorf(usererr.Usage, "give at least 4MiB", "--run-log-size %d: too little", c.RunLogSize)
 	}
-	if err := c.Tools.Check(); err != nil {
-		return "", usererr.Errorf(usererr.Usage, "correct the settings file; tandem config checks it", "tools.%w", err)
-	}
 	for flag, addr := range map[string]string{"http": c.HTTP, "ring": c.Ring, "direct": c.Direct} {
 		if addr == "" || flag == "direct" && addr == cluster.DirectOff {
 			continue

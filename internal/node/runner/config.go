@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
@@ -28,6 +29,8 @@ type Config struct {
 
 	// Actors are spawned before the pools start.
 	Actors []Actor
+	// Toolset has the tools for agents. If nil, the node announces none, and its gateway does not speak MCP.
+	Toolset Toolset
 	// Insecure allows other addresses than those of the loopback interface, although there are no keys.
 	Insecure bool
 	// OwnerMemory limits the HTTP bodies of one owner, and separately the arguments of its runs. Zero means no limit.
@@ -44,6 +47,14 @@ type Config struct {
 	Reload func(ctx context.Context, n ReadyNode)
 	// Hold is called before each job, and may delay it until a reload has ended. It may be nil.
 	Hold func(context.Context) error
+}
+
+// A Toolset is the part of a node that speaks MCP. Package toolset implements it, and a Go service does not link that.
+type Toolset interface {
+	// NewServer returns the server for the node's gateway. It is called again if the node starts again.
+	NewServer(mcphost.Host) mcphost.Server
+	// Announce tells all gateways of the tools of the apps of n, whose pools have started.
+	Announce(ctx context.Context, n *cluster.Node) error
 }
 
 // An Actor is written in Go, and runs in the process of its node.

@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/gateway"
-	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/process/memlimit"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
@@ -36,7 +35,7 @@ func (n *Node) gatewayConfig() gateway.Config {
 	return gateway.Config{
 		MaxBody: int64(c.MaxMessage), MaxMemory: int64(c.HTTPMemory), MemoryLimit: memlimit.Get(),
 		OwnerRequests: c.OwnerRequests, OwnerMemory: int64(c.OwnerMemory), LocalOwners: c.HasLocalOwners,
-		Insecure: c.Insecure, Origins: c.Origins, Open: c.OpenRoutes, Tools: c.servedTools(), Hold: c.Hold,
+		Insecure: c.Insecure, Origins: c.Origins, Open: c.OpenRoutes, Hold: c.Hold,
 		Values: &n.values, Fitness: c.Fitness, Logger: n.log,
 	}
 }
@@ -71,6 +70,9 @@ func (n *Node) startHTTP() (*httpServer, error) {
 	cfg.Standby = n.cfg.Standby
 	cfg.Metrics = n.cfg.Metrics
 	cfg.Version = release.Version
+	if n.cfg.Toolset != nil {
+		cfg.Tools = n.cfg.Toolset.NewServer
+	}
 	if n.cfg.SharedPort != nil {
 		cfg.Share = n.cfg.SharedPort.Set
 		cfg.IsOfServer = true
@@ -118,13 +120,6 @@ func (n *Node) serveJobs() (stop func()) {
 func (f *httpServer) use(n *cluster.Node) {
 	if f.gateway != nil {
 		f.gateway.Use(n)
-	}
-}
-
-// setTools replaces the tools for MCP clients.
-func (f *httpServer) setTools(tools mcptool.Set) {
-	if f.gateway != nil {
-		f.gateway.SetTools(tools)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/gateway/apptools"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -41,7 +40,6 @@ type Node struct {
 	cluster   *cluster.Node
 	pools     *poolset.Set
 	values    large.Carrier // shared by the gateways and the pools
-	announcer apptools.Announcer
 
 	mu       sync.Mutex          // guards what follows, and keeps the descriptions in order
 	workload Workload            // what the pools run now
@@ -57,7 +55,6 @@ type ReadyNode interface {
 	Logger() *slog.Logger
 	TryKey(ctx context.Context, name string, cfg pool.Config) error
 	UpdatePools(ctx context.Context, w Workload, replace ...string) (changes []string, applied bool, err error)
-	UpdateTools(ctx context.Context, w Workload) error
 }
 
 // An Uplink is a node's way to the servers of its cluster. It is zero in a cluster without a server.
@@ -249,9 +246,10 @@ func (n *Node) spawn(ctx context.Context) error {
 	if err := n.pools.Start(limited, n.cfg.Pools); err != nil {
 		return err
 	}
-	announce := func(ctx context.Context) error { return n.announcer.Set(ctx, n.cluster, n.cfg.AppTools) }
-	if err := n.pools.Register(announce); err != nil {
-		return err
+	if tools := n.cfg.Toolset; tools != nil {
+		if err := n.pools.Register(func(ctx context.Context) error { return tools.Announce(ctx, n.cluster) }); err != nil {
+			return err
+		}
 	}
 	n.http.use(n.cluster) // Before Ready, which may tell clients the gateway's address.
 	if n.cfg.AwaitsWorkers {

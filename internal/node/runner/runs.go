@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/gateway/backend"
+	"github.com/tandem-actors/tandem/internal/gateway/nodebackend"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
@@ -45,7 +45,7 @@ func (n *Node) newManager() (*manager.Manager, error) {
 		Runs: n.cfg.MaxRuns, Queued: n.cfg.MaxQueued, Output: int(n.cfg.RunOutput), Memory: int(n.cfg.RunMemory),
 		OwnerRuns: n.cfg.OwnerRuns, OwnerArgs: int(n.cfg.OwnerMemory),
 	}
-	if err := backend.Attach(n.cluster); err != nil { // First, because Go programs ask any node with a manager.
+	if err := nodebackend.Attach(n.cluster); err != nil { // First, because Go programs ask any node with a manager.
 		return nil, err
 	}
 	m, err := manager.New(n.cluster, limits, n.log, manager.WithLogs(n.runLogs), manager.WithPools(n.pools.Find), manager.WithSpawning(n.pools.IsSpawning),

@@ -2,38 +2,21 @@ package runner
 
 import (
 	"context"
-	"log/slog"
 	"maps"
 	"slices"
 
-	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 )
 
-// A Workload is the part of a node's settings that can change while it runs.
+// A Workload is the part of a node's settings that can change while it runs. Its [Toolset] changes by itself.
 type Workload struct {
 	// Pools run as actors of their names.
 	Pools poolset.Configs
-	// Tools are offered to agents by the gateway of this node.
-	Tools mcptool.Set
-	// AppTools are offered by all gateways. Each item is a result of [apptools.Encode].
-	AppTools []value.JSON
 	// CodeHash identifies the code of a pool in the list of machines, or returns "". It may be nil.
 	CodeHash func(pool string) string
-}
-
-// servedTools returns the tools, each with the owners that its pool allows, if the pool is on this node.
-func (w Workload) servedTools() mcptool.Set {
-	tools := maps.Clone(w.Tools)
-	for name, t := range tools {
-		t.ActorAllows = w.Pools[t.ActorOf(name)].Allow
-		tools[name] = t
-	}
-	return tools
 }
 
 // UpdatePools makes the node run the pools of w, and describes the changes. Pools keep their workers if their settings are
@@ -54,12 +37,6 @@ func (n *Node) UpdatePools(ctx context.Context, w Workload, replace ...string) (
 	return changes, true, err
 }
 
-// UpdateTools makes the gateways offer the tools of w. Update the pools first, so that no tool lacks its pool.
-func (n *Node) UpdateTools(ctx context.Context, w Workload) error {
-	n.http.setTools(w.servedTools())
-	return n.announcer.Set(ctx, n.cluster, w.AppTools)
-}
-
 // TryKey starts and ends one worker of a pool with per_key. That finds errors in its code, which an update would miss,
 // because such workers start only when they are called.
 func (n *Node) TryKey(ctx context.Context, name string, cfg pool.Config) error {
@@ -70,11 +47,6 @@ func (n *Node) TryKey(ctx context.Context, name string, cfg pool.Config) error {
 func (n *Node) warnOf(w Workload) {
 	for _, actor := range n.cfg.Actors {
 		w.Pools.WarnOfName(actor.Name, n.log)
-	}
-	for _, warning := range w.Tools.Warnings(w.Pools) {
-		// Log: A [tool](agents.md) does not fit its pool, or its schema contradicts itself. `reason` says what to
-		// change.
-		n.log.Warn("calls of a tool will fail", slog.String("reason", "tools."+warning))
 	}
 	w.Pools.WarnOfKeys(n.cfg.Keys, n.cfg.Credentials, n.log)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/link/fitness"
 	"github.com/tandem-actors/tandem/internal/link/tunnel"
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/node/toolset"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
@@ -70,6 +71,7 @@ func (s *Server) Configure(cfg *runner.Config) {
 		cfg.Direct = net.JoinHostPort(s.directHost(), port)
 	}
 	cfg.HTTP = s.cfg.Gateway
+	cfg.Toolset = new(toolset.Set)
 	cfg.Standby = &s.standby
 	cfg.HTTPFlag = "gateway"
 	cfg.Fitness = s.cfg.Registrar.Fitness

@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
+	"github.com/tandem-actors/tandem/internal/serve/openapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
@@ -245,7 +246,7 @@ func scopeOf(r *http.Request) keys.Scope {
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	// viewer.Filter removes from each response the fields that the client may not read.
-	s.register(web.NewAPI(mux, viewer.Filter, "Tandem registrar", s.cfg.Version,
+	s.register(openapi.New(mux, viewer.Filter, "Tandem registrar", s.cfg.Version,
 		"The actors, nodes and registrars of a Tandem cluster. /metrics has metrics for Prometheus."))
 	mux.Handle("GET /metrics", s.metrics.handler)
 	mux.HandleFunc("/", web.NotFound(mux))

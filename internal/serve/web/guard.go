@@ -158,8 +158,8 @@ func (g *Guard) admitByToken(r *http.Request, reads bool) (owner string, refusal
 // passHost is the hint for a cross-site error, which a proxy can cause for the server's own pages.
 const passHost = "if the page is from this server, a proxy has changed the header Host and must pass it on; in nginx: proxy_set_header Host $http_host"
 
-// isOpen reports whether path can be read without a token. That holds for probes and the OpenAPI document.
-func isOpen(path string) bool {
+// IsOpen reports whether path can be read without a token. That holds for probes and the OpenAPI document.
+func IsOpen(path string) bool {
 	switch path {
 	case "/livez", "/readyz", "/openapi.json", "/openapi.yaml":
 		return true
@@ -169,7 +169,7 @@ func isOpen(path string) bool {
 
 // checkToken returns the owner of r's token, or an error if the token is unknown or lacks the scope need.
 func (g *Guard) checkToken(r *http.Request, need keys.Scope) (owner string, refusal *Problem) {
-	if need == keys.Observe && isOpen(r.URL.Path) {
+	if need == keys.Observe && IsOpen(r.URL.Path) {
 		return "", nil
 	}
 	switch owner, allowed := g.rights(r, need); {
@@ -217,7 +217,7 @@ func bearer(r *http.Request) (token string, ok bool) {
 // site. Such a request has the name of that site as its Host. If the server is [Guard.Public],
 // the check is pointless: the name can point to another address of this host.
 func checkHost(r *http.Request) *Problem {
-	if !address.IsLoopback(r.RemoteAddr) || !isSite(r.Host) || isOpen(r.URL.Path) {
+	if !address.IsLoopback(r.RemoteAddr) || !isSite(r.Host) || IsOpen(r.URL.Path) {
 		return nil
 	}
 	return Problemf(http.StatusForbidden, "host", "without keys, this server does not answer requests from its own host for %.200q", r.Host).

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/tandem-actors/tandem/internal/testkit/hostile"
 )
@@ -32,7 +33,7 @@ var hostileOutputs = map[string]struct {
 	"events":        {func(w http.ResponseWriter, text string) { _ = NewStream(w, false).Send(text, "", text) }, 3},
 	"JSON": {func(w http.ResponseWriter, text string) {
 		mux := http.NewServeMux()
-		huma.Register(NewAPI(mux, nil, "test", "v0", ""), huma.Operation{Method: "GET", Path: "/"}, func(context.Context, *struct{}) (*told, error) {
+		huma.Register(humago.New(mux, huma.DefaultConfig("test", "v0")), huma.Operation{Method: "GET", Path: "/"}, func(context.Context, *struct{}) (*told, error) {
 			said := new(told)
 			said.Body.Why = text
 			return said, nil

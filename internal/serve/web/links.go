@@ -19,7 +19,7 @@ type linksKey struct{}
 func WithLinks(h http.Handler, find func() weblink.Address) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var a weblink.Address
-		if !isOpen(r.URL.Path) { // These clients need no token, and probes must not wait.
+		if !IsOpen(r.URL.Path) { // These clients need no token, and probes must not wait.
 			a = find()
 		}
 		if a.Base != "" && (!a.IsLocal || isFromThisMachine(r)) {

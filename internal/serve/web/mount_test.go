@@ -36,10 +36,9 @@ func TestBelow_hidesItsPrefixOnlyFromTheHandler(t *testing.T) {
 	}
 }
 
-func TestBelow_keepsItsPrefixInRedirectsAndDocuments(t *testing.T) {
+func TestBelow_keepsItsPrefixInRedirects(t *testing.T) {
 	t.Parallel()
 	mux := http.NewServeMux()
-	NewAPI(mux, nil, "Test", "1", "")
 	h := Beside(mux, Below("/gateway", mux))
 	get := func(path string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
@@ -54,12 +53,6 @@ func TestBelow_keepsItsPrefixInRedirectsAndDocuments(t *testing.T) {
 	} {
 		if got := get(path).Header().Get("Location"); got != want {
 			t.Errorf("%s leads to %q, want %q", path, got, want)
-		}
-	}
-	for _, path := range []string{"/openapi.json", "/openapi.yaml", "/openapi-3.0.json", "/openapi-3.0.yaml"} {
-		plain, below := get(path).Body.String(), get("/gateway"+path).Body.String()
-		if !strings.Contains(plain, "Test") || strings.Contains(plain, "servers") || !strings.Contains(below, "/gateway") {
-			t.Errorf("%s is %s, and below the prefix %s", path, plain, below)
 		}
 	}
 }

@@ -1,11 +1,8 @@
 package web
 
 import (
-	"errors"
 	"net/http"
 	"strings"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
@@ -16,40 +13,6 @@ type Problem = webcore.Problem //nolint:errname // The word of the RFC.
 // Problemf returns an error that clients can tell by its code. A new code needs its line in codes.txt.
 func Problemf(status int, code, format string, args ...any) *Problem {
 	return webcore.Problemf(status, code, format, args...)
-}
-
-// detailOf returns err as a part of a problem, with its place in the request if huma knows that.
-func detailOf(err error) *webcore.ErrorDetail {
-	if d, ok := errors.AsType[*huma.ErrorDetail](err); ok {
-		return &webcore.ErrorDetail{Message: d.Message, Location: d.Location, Value: d.Value}
-	}
-	return &webcore.ErrorDetail{Message: err.Error()}
-}
-
-// init makes huma's own errors Problems too, both in responses and in the OpenAPI document. Replacing
-// huma.NewError is the way that huma provides for this.
-func init() {
-	huma.NewError = func(status int, detail string, errs ...error) huma.StatusError {
-		code := strings.ReplaceAll(strings.ToLower(http.StatusText(status)), " ", "-")
-		if status == http.StatusUnprocessableEntity {
-			code = "invalid"
-		}
-		p := Problemf(status, code, "%s", detail)
-		for _, err := range errs {
-			if err != nil {
-				p.Errors = append(p.Errors, detailOf(err))
-			}
-		}
-		return p
-	}
-	huma.NewErrorWithContext = func(ctx huma.Context, status int, detail string, errs ...error) huma.StatusError {
-		err := huma.NewError(status, detail, errs...)
-		// huma blames a client only while it reads the request. An error of a handler gets status 500.
-		if p, ok := errors.AsType[*Problem](err); ok && ctx != nil && status < http.StatusInternalServerError {
-			return p.Before(ctx.Method())
-		}
-		return err
-	}
 }
 
 // NotFound returns the handler for requests that match no operation on mux. It responds with 405 if the path

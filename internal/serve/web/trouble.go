@@ -71,7 +71,7 @@ func (g *Guard) divert(w *safeWriter, r *http.Request) bool {
 		if !g.Open.Has(r) && g.Standby.forward(w, r, why) {
 			return true
 		}
-		if _, hasToken := bearer(r); !hasToken || isOpen(r.URL.Path) || g.unreadable() == nil {
+		if _, hasToken := bearer(r); !hasToken || IsOpen(r.URL.Path) || g.unreadable() == nil {
 			return false
 		}
 	}

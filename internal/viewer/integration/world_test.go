@@ -22,6 +22,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/settings"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
+	"github.com/tandem-actors/tandem/internal/gateway/mcpserver"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -167,7 +169,12 @@ func (w *world) startNode(join string) {
 	w.must(err)
 	l, err := net.Listen("tcp", freePort)
 	w.must(err)
-	g := gateway.New(gateway.Config{Tokens: tokens, Tools: tools, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
+	offer := func(host mcphost.Host) mcphost.Server {
+		s := mcpserver.New(host)
+		s.SetTools(tools)
+		return s
+	}
+	g := gateway.New(gateway.Config{Tokens: tokens, Tools: offer, Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})})
 	g.Use(n)
 	ended := make(chan error, 1)
 	go func() { ended <- g.Serve(l) }()

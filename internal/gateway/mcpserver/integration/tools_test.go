@@ -38,7 +38,7 @@ func TestTools(t *testing.T) {
 
 // An announced tool may have no parameters, and may start runs where no tool of the settings does.
 func (w *world) testAnnounced(a *agent) {
-	w.gateway.SetTools(nil)
+	w.server.SetTools(nil)
 	text, err := apptools.Encode("worker", nil, mcptool.Set{
 		"plain":  {Description: "x", Actor: "worker", Endpoint: "echo"},
 		"starts": {Description: "x", Actor: "worker", Endpoint: "echo", Detach: true},
@@ -63,7 +63,7 @@ func (w *world) testAnnounced(a *agent) {
 
 // A gateway offers the tools of a server that starts after it, to those who may use them.
 func (w *world) testLatePool(a *agent) {
-	w.gateway.SetTools(mcptool.Set{
+	w.server.SetTools(mcptool.Set{
 		"open":   {From: "late", Only: []string{"pid"}},
 		"hidden": {From: "late", Only: []string{"trace"}, Allow: []string{"alice"}},
 	})

@@ -26,6 +26,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/command/settings"
 	"github.com/tandem-actors/tandem/internal/gateway"
+	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
+	"github.com/tandem-actors/tandem/internal/gateway/mcpserver"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
@@ -116,6 +118,7 @@ func serveMCP() {
 type world struct {
 	url     string
 	gateway *gateway.Gateway
+	server  *mcpserver.Server
 	tools   mcptool.Set
 	far     *cluster.Node // It runs the pools.
 	pools   *poolset.Set
@@ -164,7 +167,11 @@ func newWorld(t *testing.T) *world {
 
 	l, err := net.Listen("tcp", free)
 	must(err)
-	w.url, w.gateway = "http://"+l.Addr().String(), gateway.New(gateway.Config{Tools: w.tools})
+	w.url, w.gateway = "http://"+l.Addr().String(), gateway.New(gateway.Config{Tools: func(host mcphost.Host) mcphost.Server {
+		w.server = mcpserver.New(host)
+		w.server.SetTools(w.tools)
+		return w.server
+	}})
 	w.gateway.Use(near)
 	go func() { ended <- w.gateway.Serve(l) }()
 	t.Cleanup(func() { must(errors.Join(w.gateway.Close(ctx), <-ended)) })

@@ -1,8 +1,12 @@
-package web
+// Package openapi connects the HTTP framework huma to package web. Clients import that package, and must not link huma.
+//
+// A program may use huma for an API of its own, so this package sets none of huma's variables.
+package openapi
 
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"path"
 	"reflect"
@@ -12,11 +16,13 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// NewAPI returns an API on mux that describes itself at /openapi.json. Each document that a handler returns passes
+// New returns an API on mux that describes itself at /openapi.json. Each document that a handler returns passes
 // through filter, which removes what the client may not see. filter may be nil.
-func NewAPI(mux *http.ServeMux, filter func(ctx context.Context, document any) any, title, version, description string) huma.API {
+func New(mux *http.ServeMux, filter func(ctx context.Context, document any) any, title, version, description string) huma.API {
 	config := huma.DefaultConfig(title, version)
 	config.Info.Description = description
 	// The docs page would load files from other sites, and the default hooks would add a field to response bodies.
@@ -29,10 +35,13 @@ func NewAPI(mux *http.ServeMux, filter func(ctx context.Context, document any) a
 		Type: "http", Scheme: "bearer", Description: "A token from the file tokens in the keys directory of the server. A server without keys needs none.",
 	}}
 	config.Security = []map[string][]string{{"token": {}}, {}}
-	config.Components.Headers = map[string]*huma.Header{HeaderDashboard: {
+	config.Components.Headers = map[string]*huma.Header{web.HeaderDashboard: {
 		Description: "The URL of the dashboard, if one is known that the client can use.", Schema: &huma.Schema{Type: huma.TypeString},
 	}}
 	config.OnAddOperation = append(config.OnAddOperation, describeLinks, describeProblems)
+	config.Transformers = append(config.Transformers, toProblem)
+	// huma would describe the type of its own errors, which no client gets.
+	config.Components.Schemas.RegisterTypeAlias(errorType(), reflect.TypeFor[web.Problem]())
 	if filter != nil {
 		config.Transformers = append(config.Transformers, func(ctx huma.Context, _ string, document any) (any, error) {
 			return filter(ctx.Context(), document), nil
@@ -54,7 +63,7 @@ func serveDocuments(mux *http.ServeMux, doc *huma.OpenAPI) {
 	} {
 		var texts sync.Map // For each prefix, a function that encodes doc once. No client chooses a prefix.
 		mux.HandleFunc("GET "+route, func(w http.ResponseWriter, r *http.Request) {
-			prefix := PathFor(r, "")
+			prefix := web.PathFor(r, "")
 			text, _ := texts.LoadOrStore(prefix, sync.OnceValue(func() []byte {
 				served := *doc
 				if prefix != "" {
@@ -69,16 +78,16 @@ func serveDocuments(mux *http.ServeMux, doc *huma.OpenAPI) {
 	}
 }
 
-// describeLinks adds the header of [WithLinks] to the answers with which op succeeds.
+// describeLinks adds the header of [web.WithLinks] to the answers with which op succeeds.
 func describeLinks(_ *huma.OpenAPI, op *huma.Operation) {
 	for status, answer := range op.Responses {
-		if !strings.HasPrefix(status, "2") || isOpen(op.Path) {
+		if !strings.HasPrefix(status, "2") || web.IsOpen(op.Path) {
 			continue
 		}
 		if answer.Headers == nil {
 			answer.Headers = make(map[string]*huma.Param)
 		}
-		answer.Headers[HeaderDashboard] = &huma.Param{Ref: "#/components/headers/" + HeaderDashboard}
+		answer.Headers[web.HeaderDashboard] = &huma.Param{Ref: "#/components/headers/" + web.HeaderDashboard}
 	}
 }
 
@@ -88,17 +97,17 @@ var (
 	retryHeaders        = map[string]*huma.Param{"Retry-After": {Description: "After how many seconds to try again, if that may help.", Schema: &huma.Schema{Type: huma.TypeInteger}}}
 )
 
-// describeProblems adds to op the problems that come before its handler, from a [Guard] or from the check of its
+// describeProblems adds to op the problems that come before its handler, from a [web.Guard] or from the check of its
 // parameters, and a default for all others.
 func describeProblems(api *huma.OpenAPI, op *huma.Operation) {
 	statuses := append([]int{http.StatusBadRequest}, op.Errors...)
-	if !isOpen(op.Path) {
+	if !web.IsOpen(op.Path) {
 		statuses = append(statuses, http.StatusUnauthorized, http.StatusForbidden)
 	}
 	if len(op.Parameters) > 0 {
 		statuses = append(statuses, http.StatusUnprocessableEntity)
 	}
-	problem := api.Components.Schemas.Schema(reflect.TypeFor[Problem](), true, "")
+	problem := api.Components.Schemas.Schema(reflect.TypeFor[web.Problem](), true, "")
 	describe := func(key, text string) *huma.Response {
 		if op.Responses[key] == nil {
 			op.Responses[key] = &huma.Response{Description: text}
@@ -106,7 +115,9 @@ func describeProblems(api *huma.OpenAPI, op *huma.Operation) {
 		if op.Responses[key].Content == nil {
 			op.Responses[key].Content = make(map[string]*huma.MediaType)
 		}
-		op.Responses[key].Content[ProblemJSON] = &huma.MediaType{Schema: problem}
+		// huma has added the media type of its own errors, which a program may have changed.
+		maps.DeleteFunc(op.Responses[key].Content, func(_ string, t *huma.MediaType) bool { return t.Schema != nil && t.Schema.Ref == problem.Ref })
+		op.Responses[key].Content[web.ProblemJSON] = &huma.MediaType{Schema: problem}
 		return op.Responses[key]
 	}
 	describe("default", "Error")
