@@ -34,6 +34,7 @@ func (r *Router) Follow(ctx context.Context, route *Route, endpoint string, try 
 	}
 	s := search{Router: r, node: r.Host.node, asked: route, route: route, endpoint: endpoint, call: orderedCall{number: r.calls.Add(1)}}
 	s.key = sequencerKey{route.Name, spread.OwnerOf(s.node.Caller(ctx).Name)}
+	s.isRepeat = ctx.Value(spread.UncachedKey{}) != nil
 	s.reroute()
 	s.enterSequencer()
 	defer s.leaveSequencer()

@@ -44,6 +44,10 @@ type AvoidKey struct{}
 // value is true.
 type NoWaitKey struct{}
 
+// An UncachedKey is the context key that makes the search for an entity ask its hosts, instead of relying on where it
+// last ran. The value is true.
+type UncachedKey struct{}
+
 // ErrAvoided is the error of a job for which only actors of its [AvoidKey] are left.
 var ErrAvoided = errors.New("no other node has an actor of that name")
 

@@ -11,8 +11,10 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	leases "github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
@@ -29,6 +31,9 @@ const (
 	// crowdedTimeout replaces that while so many runs wait that they could keep out those of other keys.
 	crowdedTimeout = 2 * time.Second
 	warnEvery      = time.Minute // How often a node logs that an entity is not available.
+	// A run whose entity has ended looks for the successor at once, and then after pauses that double.
+	firstEntityPause = 2 * time.Millisecond
+	maxEntityPause   = 250 * time.Millisecond
 )
 
 // isForEntities reports whether the actor of r is a host, which stands for the entities of its kind.
@@ -37,14 +42,26 @@ func (r *reserver) isForEntities() bool { return leases.IsEntity(r.key.Actor) }
 // isForEntity reports whether a is the assignment of an entity's run. a may be nil.
 func (a *assignment) isForEntity() bool { return a != nil && a.entity != "" }
 
-// workAtEntity is [Manager.work] for a queued run of an entity.
-func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (a answer) {
+// workAtEntity is [Manager.work] for a queued run of an entity. If that ends or moves before the run begins, the run goes
+// on to its successor, as a call would. The way back through the queue takes seconds.
+func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) answer {
 	waiting, stop := m.limitWait(r)
 	defer stop()
-	p, endpoint, err := m.awaitEntity(waiting, r, spec)
-	if err != nil {
-		return answer{err: err, looksRefused: errors.Is(err, errNoEntity)}
+	for pause := time.Duration(0); ; pause = min(max(2*pause, firstEntityPause), maxEntityPause) {
+		p, endpoint, err := m.awaitEntity(waiting, r, spec, pause > 0)
+		if err != nil {
+			return answer{err: err, looksRefused: errors.Is(err, errNoEntity)}
+		}
+		a, hasMoved := m.tryEntity(waiting, r, p, endpoint, spec)
+		if !hasMoved || waiting.Err() != nil {
+			return a
+		}
+		_ = sleep.For(waiting, pause) // The next search fails with waiting.
 	}
+}
+
+// tryEntity does r at the entity p, unless waiting is done first. hasMoved says that p ends, and has run nothing.
+func (m *Manager) tryEntity(waiting context.Context, r *run, p *cluster.Portal, endpoint *goworker.Endpoint, spec *job.Spec) (a answer, hasMoved bool) {
 	var s *slot
 	if endpoint != nil {
 		s = m.openSlot(p, spec.Wanted())
@@ -62,6 +79,8 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (a ans
 	m.mu.Unlock()
 	if endpoint != nil {
 		a = m.workInSlot(r, p, spec)
+		isEnding := errors.Is(a.err, cluster.ErrNotFound) || errors.Is(a.err, cluster.ErrDraining)
+		hasMoved = isEnding && a.isRefusal() && !s.latest().HasBegun
 	} else { // Nothing reports the begin of a function, so the run counts as queued for as long as it could be refused.
 		defer time.AfterFunc(timeoutOf(spec), func() { r.stop(timeoutCause(spec)) }).Stop()
 		m.noteTaken(r)
@@ -69,7 +88,7 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) (a ans
 	}
 	// No other actor could take the run, so a missing endpoint fails the attempt.
 	a.looksRefused = a.looksRefused && !errors.Is(a.err, cluster.ErrNoEndpoint)
-	return a
+	return a, hasMoved
 }
 
 // limitWait returns a ctx that is done when r should return to the queue, unless it has begun.
@@ -95,8 +114,13 @@ var errNoEntity = job.Refuse(job.CodeBusy, errors.New("its entity is not availab
 
 // awaitEntity returns the entity of r, which it starts in the name of the run's owner if need be. The endpoint is nil if
 // the entity's node is of release 0.5.0, and so has no slots. The error is errNoEntity if a later try may succeed.
-func (m *Manager) awaitEntity(ctx context.Context, r *run, spec *job.Spec) (p *cluster.Portal, endpoint *goworker.Endpoint, err error) {
-	ctx = m.node.As(ctx, r.assignment.run.By, identity.New()) // The id of the run is only for its work.
+//
+// The node remembers where an entity ran, also after its end. With isUncached, the search does not rely on that.
+func (m *Manager) awaitEntity(waiting context.Context, r *run, spec *job.Spec, isUncached bool) (p *cluster.Portal, endpoint *goworker.Endpoint, err error) {
+	ctx := m.node.As(waiting, r.assignment.run.By, identity.New()) // The id of the run is only for its work.
+	if isUncached {
+		ctx = context.WithValue(ctx, spread.UncachedKey{}, true)
+	}
 	w := job.Work{Spec: *spec}
 	err = m.node.Spread(w.Searching(ctx), r.assignment.entity, func(found *cluster.Portal) error {
 		p = m.node.Portal(found.ID())
@@ -106,7 +130,11 @@ func (m *Manager) awaitEntity(ctx context.Context, r *run, spec *job.Spec) (p *c
 		return nil, nil, fmt.Errorf("never begun: %w", err)
 	}
 	if err == nil {
-		endpoint, err = describeEndpoint(ctx, p, spec.Wanted())
+		var isDeclared bool
+		endpoint, isDeclared, err = describeEndpoint(ctx, p, spec.Wanted())
+		if !isDeclared && !isUncached {
+			return m.awaitEntity(waiting, r, spec, true)
+		}
 	}
 	if err == nil {
 		return p, endpoint, nil

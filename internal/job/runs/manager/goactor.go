@@ -42,15 +42,15 @@ func (c *actorCatalog) describe(ctx context.Context, actor identity.ActorID) (go
 }
 
 // describeEndpoint returns what one endpoint of p declares, without a cache. It is nil for a node of release 0.5.0, and zero
-// if the endpoint or the actor is missing, which the call will then say.
-func describeEndpoint(ctx context.Context, p *cluster.Portal, name string) (*goworker.Endpoint, error) {
+// if the endpoint or the actor is missing, which the call will then say. isDeclared is true only if p has the endpoint.
+func describeEndpoint(ctx context.Context, p *cluster.Portal, name string) (_ *goworker.Endpoint, isDeclared bool, _ error) {
 	probing, end := refusals.Probing(ctx)
 	defer end()
 	d, err := describeActor.Call(probing, p, p.ID().UUID)
 	if p.Refused(err, cluster.ErrNoEndpoint) {
-		return nil, nil
+		return nil, false, nil
 	}
-	return cmp.Or(d[name], new(goworker.Endpoint)), err
+	return cmp.Or(d[name], new(goworker.Endpoint)), d[name] != nil, err
 }
 
 // goEndpointOf returns what the endpoint of a run declares, or nil unless it is that of a Go actor. t is nil unless the

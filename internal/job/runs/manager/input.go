@@ -42,13 +42,16 @@ func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (st
 				isOpen = false
 			}
 		}
-		close(r.inputClosed)
+		r.closeInput()
 	})
 	return func() {
 		cancel()
 		wg.Wait()
 	}
 }
+
+// closeInput says that the work takes no more input. A run that an entity has refused may say it again at the successor.
+func (r *run) closeInput() { r.inputCloser.Do(func() { close(r.inputClosed) }) }
 
 // deliver sends one piece of input to s, confirms that on d.sent, and reports whether the work takes more. Input that
 // the work did not take gets no confirmation. If ready is not nil, the end of the input is confirmed only when ready is

@@ -28,6 +28,7 @@ type run struct {
 	err         error                         // Why the work did not begin. It may be read after done is closed.
 	inbox       chan delivery                 // Input for the work.
 	inputClosed chan struct{}                 // Closed when the work takes no more input.
+	inputCloser sync.Once                     // Closes it.
 	isFunction  bool                          // The endpoint was called. Only the goroutine of the work uses this.
 
 	state      state              // Only transition changes it.

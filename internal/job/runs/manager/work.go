@@ -127,7 +127,7 @@ func (c jobClient) prepare(ctx context.Context, a job.Attempt) (_ context.Contex
 		return ctx, func() {}, nil
 	}
 	c.r.isFunction = true
-	close(c.r.inputClosed) // A function takes no input.
+	c.r.closeInput() // A function takes no input.
 	// The node of a Go actor reports the begin.
 	if c.r.inGo != nil {
 		return ctx, func() {}, nil
