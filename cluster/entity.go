@@ -58,6 +58,8 @@ func EndAfterTurn(ctx context.Context) { entity.EndAfterTurn(ctx) }
 // KeepAlive says that the entity or singleton in which ctx runs has work of its own, until done is called. That work
 // counts as a running call: an entity is not idle and does not move, and a drain waits. A cancel or the loss of the
 // lease still ends it. Elsewhere, KeepAlive does nothing.
+//
+// Endless work must call done when [Draining] is closed. A loop over [Topic.Subscribe] ends by itself then.
 func KeepAlive(ctx context.Context) (done func()) { return engine.TermOf(ctx).KeepAlive(ctx) }
 
 // WithArg returns a portal to the same entity. If a call through it starts the actor, that gets arg; see [Arg]. An

@@ -41,6 +41,13 @@ func (t Topic[T]) Publish(ctx context.Context, n *Node, key string, v T) error {
 // Any other error is the last item: the cause of ctx, [ErrClosed] with the node, or why Subscribe has failed. With the
 // ctx of an endpoint, or of a service's request or task, it is [ErrMoved] when [Draining] is closed.
 // Leaving the loop also ends the subscription.
+//
+// An entity follows a topic by subscribing with the ctx of its Serve, or of a task of its nursery. Each value then restarts
+// its idle time, as a call does. To stay while no values come, it needs [KeepAlive]. If an entity or singleton with a
+// KeepAlive is to end, such subscriptions end with ErrMoved after its running calls, so that the loop can call done.
+//
+// A draining node has each entity that follows a topic started on another node, if there is one. Values that are published
+// between the two subscriptions reach neither. After a crash, only the next call or reminder starts the entity.
 func (t Topic[T]) Subscribe(ctx context.Context, n *Node, key string) iter.Seq2[T, error] {
 	s, failure := subscribeToKey(ctx, n, string(t), key)
 	return func(yield func(T, error) bool) {
@@ -71,7 +78,7 @@ func publishPayload(ctx context.Context, n *Node, name, key string, payload []by
 func subscribeToKey(ctx context.Context, n *Node, name, key string) (s *topic.Subscription, err error) {
 	var draining <-chan struct{}
 	isOfService := stopping.Of(ctx) != nil && engine.ActorOf(ctx) == nil && engine.TermOf(ctx) == nil
-	if driver.Running(ctx) != nil || isOfService { // An actor's other work holds up no drain.
+	if driver.Running(ctx) != nil || isOfService { // An actor's other work goes on during a drain.
 		draining = Draining(ctx)
 	}
 	hub, err := hubOf(n)

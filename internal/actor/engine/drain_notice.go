@@ -36,7 +36,8 @@ func Draining(ctx context.Context) <-chan struct{} {
 	return nil
 }
 
-// AnswersDrain reports whether err only says that the work of ctx has stopped because a drain has reached it.
+// AnswersDrain reports whether err only says that the work of ctx has stopped because a drain has reached it, or because
+// its ending term has ended its subscriptions.
 func AnswersDrain(ctx context.Context, err error) bool {
 	if err = fault.Sane(err); !errors.Is(err, fault.ErrMoved) || !fault.IsCancellation(err, fault.ErrMoved) {
 		return false
@@ -45,7 +46,7 @@ func AnswersDrain(ctx context.Context, err error) bool {
 	case <-Draining(ctx):
 		return true
 	default:
-		return false
+		return TermOf(ctx).hasEndedSubscriptions()
 	}
 }
 

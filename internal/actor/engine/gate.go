@@ -9,12 +9,14 @@ package engine
 //
 // So a gate never admits a call after it has refused one, and calls keep their order on their way to the next holder.
 type gate struct {
-	running int32 // Calls, ticks, and the holds of KeepAlive.
-	old     int32 // Those of them that have begun in earlier rounds.
-	tasks   int32 // Open contexts. They may never end, so they do not keep the gate from being shut.
-	ticks   int16 // The ticks among running.
-	round   uint8 // Zero until the gate closes.
-	isShut  bool
+	running  int32 // Calls, ticks, and the holds of KeepAlive.
+	old      int32 // Those of them that have begun in earlier rounds.
+	holds    int32 // The holds among running.
+	oldHolds int32 // The holds among old.
+	tasks    int32 // Open contexts. They may never end, so they do not keep the gate from being shut.
+	ticks    int16 // The ticks among running.
+	round    uint8 // Zero until the gate closes.
+	isShut   bool
 }
 
 // An entrant is what asks to begin.
@@ -24,6 +26,7 @@ const (
 	aCall entrant = iota
 	aTask
 	aTick // Of Mailbox.Every or Mailbox.After.
+	aHold // Of KeepAlive.
 )
 
 // A passage is the answer of a gate.
@@ -58,6 +61,9 @@ func (g *gate) add(e entrant) {
 	if e == aTick {
 		g.ticks++
 	}
+	if e == aHold {
+		g.holds++
+	}
 }
 
 // addOld counts a call as if it had begun in the previous round, which keeps a closing gate open. leave must follow.
@@ -75,17 +81,30 @@ func (g *gate) leave(e entrant, round uint8) {
 	if e == aTick {
 		g.ticks--
 	}
+	if e == aHold {
+		g.holds--
+	}
 	g.running--
 	if round != g.round {
 		g.old--
+		if e == aHold {
+			g.oldHolds--
+		}
 	}
 	g.isShut = g.isShut || g.round > 0 && g.running == 0
 }
 
 // nextRound begins to close the gate, or opens a closing one again for as long as the present calls run.
 func (g *gate) nextRound() {
-	g.round, g.old = g.round+1, g.running
+	g.round++
+	g.old, g.oldHolds = g.running, g.holds
 	g.isShut = g.isShut || g.running == 0
+}
+
+// isOnlyHeld reports whether holds keep a closing gate from being shut, although all other calls of earlier rounds have
+// ended, except for so many.
+func (g *gate) isOnlyHeld(except int32) bool {
+	return g.round > 0 && g.holds > 0 && g.old-g.oldHolds <= except
 }
 
 // isIdle reports whether the gate is not shut, and nothing runs.

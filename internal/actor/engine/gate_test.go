@@ -22,7 +22,7 @@ func TestGate_shutsOnlyWhenNothingRunsAndStaysShut(t *testing.T) {
 		wasShut := false
 		t.Repeat(map[string]func(*rapid.T){
 			"enter": func(t *rapid.T) {
-				e, isNeeded := rapid.SampledFrom([]entrant{aCall, aTask, aTick}).Draw(t, "entrant"), rapid.Bool().Draw(t, "isNeeded")
+				e, isNeeded := rapid.SampledFrom([]entrant{aCall, aTask, aTick, aHold}).Draw(t, "entrant"), rapid.Bool().Draw(t, "isNeeded")
 				want := admitted
 				if wasShut {
 					want = refused
@@ -50,6 +50,11 @@ func TestGate_shutsOnlyWhenNothingRunsAndStaysShut(t *testing.T) {
 				}
 				if want := slices.ContainsFunc(inside, func(e entry) bool { return e.entrant != aTick }); g.isUsed() != want {
 					t.Fatalf("isUsed is not %t, with %v inside", want, inside)
+				}
+				isHeld := calls(func(e entry) bool { return e.entrant == aHold })
+				hasOldCalls := calls(func(e entry) bool { return e.entrant != aHold && e.round != g.round })
+				if want := g.round > 0 && isHeld && !hasOldCalls; g.isOnlyHeld(0) != want {
+					t.Fatalf("isOnlyHeld is not %t in round %d, with %v inside", want, g.round, inside)
 				}
 				if want := !wasShut && len(inside) == 0; g.isIdle() != want {
 					t.Fatalf("isIdle is not %t, with %v inside", want, inside)

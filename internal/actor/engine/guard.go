@@ -182,7 +182,7 @@ func (t *Term) KeepAlive(ctx context.Context) (done func()) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.gate.add(aCall)
+	t.gate.add(aHold)
 	t.ending.signal()
 	round := t.gate.round
 	return sync.OnceFunc(func() {
@@ -194,7 +194,7 @@ func (t *Term) KeepAlive(ctx context.Context) (done func()) {
 		if isOfTask {
 			t.renewTaskGrace()
 		}
-		t.gate.leave(aCall, round)
+		t.gate.leave(aHold, round)
 		t.ending.signal()
 	})
 }

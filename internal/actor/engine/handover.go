@@ -28,6 +28,7 @@ type ending struct {
 
 	// These fields are for a drain; see drain_notice.go.
 	isDrain      bool      // The drain has reached the term.
+	wasFollowing bool      // The drain has begun its end, and its own work had a subscription to a topic then.
 	hasHold      bool      // The gate counts one more old call, so that it stays open for the grace period of open tasks.
 	holdsSince   time.Time // Since when new tasks are held back because of that period, or zero.
 	taskDeadline time.Time // When that period ends. It is zero until it begins.
@@ -75,7 +76,8 @@ func (t *Term) beginEnding(isDrain bool) bool {
 	if isFirst {
 		t.ending = &ending{
 			isAtOnce: g.isShut, hasHold: isDrain && g.tasks > 0 && !g.isShut,
-			changed: make(chan struct{}, 1), nextRound: make(chan struct{}), over: make(chan struct{}),
+			wasFollowing: isDrain && t.following.isOpen() && !g.isShut,
+			changed:      make(chan struct{}, 1), nextRound: make(chan struct{}), over: make(chan struct{}),
 		}
 		if t.ending.hasHold {
 			g.add(aCall)
@@ -132,6 +134,7 @@ func (t *Term) await(timeout time.Duration, isDone func() bool) bool {
 	var expired <-chan time.Time
 	for {
 		t.mu.Lock()
+		t.endSubscriptionsIfHeld()
 		done := isDone()
 		t.mu.Unlock()
 		if done {

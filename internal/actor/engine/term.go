@@ -25,13 +25,14 @@ type Term struct {
 	ctx   context.Context
 	stop  context.CancelCauseFunc
 
-	mu     sync.Mutex    // Guards what follows. It is locked before the mutex of an actor.
-	actors []*Actor      // Those that have not ended. Each knows its index. A map would be a tenth of an idle entity.
-	owner  Owner         // May be nil. It is fixed once the term has an actor, so actors read it without the lock.
-	ending *ending       // nil until it is to end after its calls.
-	notice chan struct{} // Closed when a drain reaches it. It is nil until its work asks for it.
-	gate   gate
-	users  int32 // The owner until End, and each goroutine that runs under the name.
+	mu        sync.Mutex    // Guards what follows. It is locked before the mutex of an actor.
+	actors    []*Actor      // Those that have not ended. Each knows its index. A map would be a tenth of an idle entity.
+	owner     Owner         // May be nil. It is fixed once the term has an actor, so actors read it without the lock.
+	ending    *ending       // nil until it is to end after its calls.
+	notice    chan struct{} // Closed when a drain reaches it. It is nil until its work asks for it.
+	following *following    // nil until its own work subscribes to a topic.
+	gate      gate
+	users     int32 // The owner until End, and each goroutine that runs under the name.
 
 	isDismissed    bool // Somebody has canceled it by its name.
 	hasEndedItself bool // One of its own calls has asked for its end.
@@ -39,7 +40,7 @@ type Term struct {
 	isNeeded       bool // The node drains, and has begun it for its work. It never changes.
 }
 
-// An Owner learns what happens to the actors of its term. Only Admit may block.
+// An Owner learns what happens to the actors of its term. Only Admit and Resume may block.
 type Owner interface {
 	Admit(a *Actor, caller identity.ActorID) error // Returns why caller may not use a, or nil.
 	Actor() *Actor                                 // The actor that has the name.
@@ -47,9 +48,10 @@ type Owner interface {
 	Pace() *Pace                                   // Limits how many such terms the node ends at a time. It may be nil.
 
 	Ended(cause error)                    // The term has been canceled.
-	Used()                                // An endpoint has ended.
+	Used()                                // An endpoint has ended, or a value of a topic has come.
 	Panicked(a *Actor)                    // An endpoint of a is panicking.
 	Canceled(a *Actor, c *fault.Canceled) // a has been canceled with c.
+	Resume(ctx context.Context)           // A drain has ended the term while it followed a topic, and its name is given back.
 }
 
 // termKey is the ctx key for the innermost *Term.
@@ -230,21 +232,27 @@ func (t *Term) Leave() {
 	t.users--
 	isLast, ending := t.users == 0, t.ending
 	hasPublished := t.hasPublished
+	resumes := ending != nil && ending.wasFollowing && t.owner != nil
 	t.mu.Unlock()
 	switch {
-	case isLast && hasPublished: // The values of its successor must not overtake its own.
+	case isLast && (hasPublished || resumes):
 		t.node.tasks.Go(func() {
-			t.node.Topics.flush()
-			t.giveBack(ending)
+			if hasPublished { // The values of its successor must not overtake its own.
+				t.node.Topics.flush()
+			}
+			t.giveBack(ending, resumes)
 		})
 	case isLast:
-		t.giveBack(ending)
+		t.giveBack(ending, false)
 	}
 }
 
-// giveBack releases the name of a term that has no users. ending may be nil.
-func (t *Term) giveBack(ending *ending) {
+// giveBack releases the name of a term that has no users. ending may be nil. With resumes, it waits for [Owner.Resume].
+func (t *Term) giveBack(ending *ending, resumes bool) {
 	t.hold.Release(t.reason())
+	if resumes { // While the table has the term, so that the drain waits.
+		t.Owner().Resume(t.node.running)
+	}
 	t.node.terms.remove(t)
 	if ending != nil {
 		close(ending.over)

@@ -8,12 +8,15 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
 )
 
 // A Subscription reads one key of a topic.
 type Subscription struct {
 	ctx      context.Context
 	draining <-chan struct{}
+	term     *engine.Term // Nil unless it is for the own work of an entity or singleton.
+	owner    engine.Owner // The entity for which each value is a use, or nil.
 	reader   *reader
 	inbox    *inbox
 	unwatch  func() bool // Stops waiting for the end of ctx.
@@ -27,7 +30,7 @@ type Subscription struct {
 }
 
 // Subscribe returns a subscription of the values that are published from now on. It ends with ctx, and with
-// [fault.ErrMoved] when draining is closed.
+// [fault.ErrMoved] when draining is closed. If that is nil, the term of ctx says when; see [engine.Term.Follow].
 func (h *Hub) Subscribe(ctx context.Context, topic, key string, draining <-chan struct{}) (*Subscription, error) {
 	begun := time.Now()
 	h.mu.Lock()
@@ -40,6 +43,12 @@ func (h *Hub) Subscribe(ctx context.Context, topic, key string, draining <-chan 
 		return nil, fmt.Errorf("%w: the node has reached its limit of %d subscriptions", fault.ErrBusy, maxSubscriptions)
 	}
 	s := &Subscription{ctx: ctx, draining: draining, reader: r, inbox: r.acquire(key)}
+	if t := engine.TermOf(ctx); t != nil {
+		s.owner = t.Owner()
+		if draining == nil {
+			s.term, s.draining = t, t.Follow()
+		}
+	}
 	r.catchUp(ctx, begun)
 	s.cursor = s.inbox.addCursor()
 	s.unwatch = context.AfterFunc(ctx, s.close) // Its loop may be blocked, or never begin.
@@ -54,6 +63,9 @@ func (s *Subscription) close() {
 		s.isClosed = true
 		s.inbox.removeCursor(s.cursor)
 		s.reader.release(s.inbox)
+		if s.term != nil {
+			s.term.Unfollow()
+		}
 	}
 }
 
@@ -76,6 +88,8 @@ func (s *Subscription) Each(yield func(data []byte, lagged error) bool) (err err
 			if it.isGap {
 				s.reader.hub.node.Count.Lagged.Add(it.values)
 				lagged = &fault.Lagged{Missed: it.values}
+			} else if s.owner != nil {
+				s.owner.Used()
 			}
 			if !yield(driver.Clone(it.data), lagged) {
 				return nil
