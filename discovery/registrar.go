@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/protocol/directory"
 	"github.com/tandem-actors/tandem/internal/trust/serverlist"
@@ -365,8 +366,13 @@ func (r *Registrar) recordEvent(e Event) {
 		return
 	}
 	e = r.history.add(e)
+	level := slog.LevelInfo
+	// Entities come and go all the time, and their names have the keys of users. The loss of their node is its own event.
+	if e.Actor != nil && actorname.IsEntity(e.Actor.Name) || actorname.IsEntity(e.Canceller) {
+		level = slog.LevelDebug
+	}
 	// Events are frequent, so do not build attributes that would be discarded.
-	if !r.cfg.Logger.Enabled(r.done, slog.LevelInfo) {
+	if !r.cfg.Logger.Enabled(r.done, level) {
 		return
 	}
 	attrs := []any{slog.Any("node", e.Node)}
@@ -379,8 +385,8 @@ func (r *Registrar) recordEvent(e Event) {
 	if e.Canceller != "" {
 		attrs = append(attrs, slog.String("canceller", e.Canceller))
 	}
-	// Log: A node or an actor came, went, or does not answer. `event` says which.
-	r.cfg.Logger.Info("registry changed", append(attrs, slog.String("event", string(e.Type)))...)
+	// Log (info): A node or an actor came, went, or does not answer. `event` says which.
+	r.cfg.Logger.Log(r.done, level, "registry changed", append(attrs, slog.String("event", string(e.Type)))...)
 }
 
 // publish sends messages over the bus, unless the bus is down and would block the loop. A lost message does no

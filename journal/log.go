@@ -4,6 +4,7 @@ import (
 	"log/slog"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
 // A logFormat describes the log record for one kind of event.
@@ -40,7 +41,16 @@ func (e *Event) Level() (level slog.Level, ok bool) {
 		ok = e.Opener
 	default:
 	}
+	if l.level == slog.LevelInfo && e.namesEntity() {
+		return slog.LevelDebug, ok
+	}
 	return l.level, ok
+}
+
+// namesEntity reports whether the log record of e would name an entity. Entities come and go all the time, and their
+// names have the keys of users.
+func (e *Event) namesEntity() bool {
+	return actorname.IsEntity(e.Actor.Name) || actorname.IsEntity(e.Canceller.Name) || actorname.IsEntity(e.Origin.Name)
 }
 
 // Log returns the log message for e. The attributes are fields of the event.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
@@ -183,8 +184,12 @@ func (j *Job) IsCanceled() bool {
 // LogCancel logs the cause if j was canceled. It must be called before Close.
 func (j *Job) LogCancel(log *slog.Logger) {
 	if cause := context.Cause(j.ctx); cause != nil {
-		// Log: A request to the gateway was canceled. `canceller` and `reason` say by whom and why.
-		log.InfoContext(j.ctx, "request canceled", slog.String("context", j.ID.String()), slog.String("actor", j.Actor),
+		level := slog.LevelInfo
+		if actorname.IsEntity(j.Actor) { // Its name has the key of a user.
+			level = slog.LevelDebug
+		}
+		// Log (info): A request to the gateway was canceled. `canceller` and `reason` say by whom and why.
+		log.Log(j.ctx, level, "request canceled", slog.String("context", j.ID.String()), slog.String("actor", j.Actor),
 			slog.String("endpoint", j.Endpoint), slog.String("reason", cause.Error()))
 	}
 }

@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -307,7 +308,7 @@ func (e *entity) end(isEntered bool) error {
 	err := shutdown.Join(e.own.Close(), slow)
 	if e.hasStarted { // Before the name is given back, for which a drain waits.
 		failure := e.failureIn(err)
-		e.logFailure(failure)
+		e.logFailure(cmp.Or(failure, e.mishap(cause)))
 		e.actor.ReportEnd(failure)
 	}
 	_ = e.actor.Conclude() // It reports its failures itself.
@@ -333,11 +334,20 @@ func (e *entity) failureIn(err error) error {
 	})
 }
 
-// logFailure logs err, which no caller gets. err may be nil.
+// mishap returns cause, the cancel of the nursery, if it stands for a panic or for the loss of the lease. Other cancels
+// are routine.
+func (e *entity) mishap(cause error) error {
+	if errors.Is(cause, errPanicked) || errors.As(cause, new(*fault.Panic)) || !e.term.IsValid() {
+		return cause
+	}
+	return nil
+}
+
+// logFailure logs err, which may be nil.
 func (e *entity) logFailure(err error) {
 	if err != nil {
-		// Log: The `Serve`, a task or the end of the [entity](actors.md) `actor` has failed, and no caller got the
-		// error.
+		// Log: The `Serve`, a task or the end of the [entity](actors.md) `actor` has failed, one of its endpoints has
+		// panicked, or its node has lost its lease.
 		e.kind.host.node.Cfg.Logger.Warn("entity failed", slog.String("actor", e.actor.ID.Name), slog.String("error", err.Error()))
 	}
 }

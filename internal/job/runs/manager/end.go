@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -59,11 +60,23 @@ func (m *Manager) finish(r *run, a answer) {
 	if o.isSnooze() {
 		verdict = "snoozed"
 	}
-	// Log: A [run](queue.md) is over, or one of its attempts. `attempt` counts from 1, `outcome` says how the
+	// Log (info, warn): A [run](queue.md) is over, or one of its attempts. `attempt` counts from 1, `outcome` says how the
 	// attempt ended, and `prefetched` says whether the node took the run before it had a worker.
-	m.log.InfoContext(r.ctx, "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
+	m.log.Log(r.ctx, endLevel(&info, o), "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", verdict),
 		slog.Bool("prefetched", r.assignment != nil && r.assignment.isPrefetched), slog.Int("attempt", max(info.Attempt, 1)))
+}
+
+// endLevel returns the level at which the end of a run is logged. The name of an entity has the key of a user, so only a
+// failure shows it.
+func endLevel(info *journal.Run, o outcome) slog.Level {
+	switch {
+	case !actorname.IsEntity(info.Actor.Name):
+		return slog.LevelInfo
+	case info.State == journal.RunOK || info.State == journal.RunCanceled || o.isSnooze():
+		return slog.LevelDebug
+	}
+	return slog.LevelWarn
 }
 
 // enterFinalState does what the new state of r requires. A run that never began is either dropped, which leaves no
