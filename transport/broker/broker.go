@@ -26,6 +26,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/defaultmux"
 )
 
 const (
@@ -141,6 +142,7 @@ type Broker struct {
 // Start starts a broker and returns when it accepts connections. If it does not within 10 seconds,
 // or before ctx is done, Start returns an error.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
+	defaultmux.RestoreVars()
 	options, err := cfg.options()
 	if err != nil {
 		return nil, fmt.Errorf("start broker: %w", err)

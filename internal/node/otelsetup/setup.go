@@ -23,6 +23,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
+	"github.com/tandem-actors/tandem/internal/base/defaultmux"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -80,6 +81,7 @@ type Program struct {
 
 // StartProgram is [StartPaged] for a user's program.
 func StartProgram(ctx context.Context, log *slog.Logger, own Program) (page http.Handler, shutdown func(context.Context), err error) {
+	defaultmux.RestoreVars()
 	return start(ctx, log, own, []attribute.KeyValue{attribute.String("service.version", own.Version)})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/defaultmux"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 )
@@ -40,6 +41,7 @@ func (p Program) run(ctx context.Context, cfg runner.Config, probesAddr string) 
 		unwatchAbort = afterClose(cfg.Abort, n.Cluster().Abort)
 		health.fail("the setup of the service has not returned")
 		if p.setUp(running, s, n) {
+			defaultmux.RestoreVars() // The setup may have published the first variable.
 			close(s.isSetUp)
 			health.follow(n.Health)
 			// Log: The setup of a [Go service](go-service.md) has returned.
