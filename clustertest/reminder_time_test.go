@@ -15,7 +15,7 @@ import (
 // one that has gone back to the queue.
 func (s *cartShop) beginsWhenDue(keys []string) {
 	s.Helper()
-	const delay = 2 * time.Second
+	const delay = 200 * time.Millisecond
 	var runs []*cluster.Run[int]
 	for _, key := range keys {
 		runs = append(runs, s.remind(key, 0, cluster.RunOptions{Delay: delay}))
@@ -74,11 +74,14 @@ func TestReminder_beginsWhenDueAfterItsEntityHasEnded(t *testing.T) {
 						must.Get(expireCart.Call(s.ctx, n.Entity("cart", key), 0))
 					}
 				}
+				// A node relies on that only while it hears the entity's node.
+				heard := must.Get(hosts[1].Spawn(s.ctx, "heard", expireCart.Serve(func(context.Context, int) (int, error) { return 0, nil })))
 				end(s, hosts[0], func() {
 					for range keys {
 						broken <- struct{}{}
 					}
 				})
+				_, _ = expireCart.Call(s.ctx, hosts[0].Portal(heard.ID()), 0) // It fails if the host has stopped.
 				s.beginsWhenDue(keys)
 			})
 		})
