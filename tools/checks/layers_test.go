@@ -114,7 +114,7 @@ var owners = map[string][]string{
 	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers"},
 	"go.opentelemetry.io/otel":          {"internal/actor/canceltrace", "internal/registrar/dispatch", "internal/serve/web", "internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "internal/actor/driver", "internal/actor/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "internal/actor/engine", "internal/actor/refusals", "internal/job", "internal/job/pool/output"},
 	"google.golang.org/protobuf":        {"internal/registrar/history/replica", "internal/testkit/otlpsink"},
-	"github.com/fxamacker/cbor":         {"internal/actor/driver", "discovery", "fault", "internal/protocol/directory", "internal/runproto/goworker", "internal/actor/lease", "internal/codec/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
+	"github.com/fxamacker/cbor":         {"internal/actor/driver", "discovery", "fault", "internal/protocol/directory", "internal/runproto/goworker", "internal/actor/lease", "internal/actor/staying", "internal/codec/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
 	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/trust/keys", "internal/node/otelsetup"},
 	"github.com/spf13/pflag":            {"internal/command/cli", "internal/command/settings", "internal/command/node"},
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},

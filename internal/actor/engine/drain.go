@@ -105,6 +105,9 @@ func (n *Node) staysListed(actor identity.UUID) bool {
 	return n.Topics.entryName(actor) != ""
 }
 
+// HoldsNames reports whether the node has entities or singletons that have not given their names back.
+func (n *Node) HoldsNames() bool { return n.terms.count() > 0 }
+
 // IsWorking reports whether contexts run that a drain waits for.
 func (n *Node) IsWorking() bool {
 	n.ExpandAll()

@@ -123,6 +123,8 @@ type Shutdown struct {
 	BeforeDrain func(ctx context.Context)
 	// BeforeClose is called before the remaining work is canceled. It may be nil.
 	BeforeClose func()
+	// AfterClose is called when the node has closed, or an abort has ended the wait for that. It may be nil.
+	AfterClose func()
 	// PoolGrace is how long workers may take to end before they are killed. If zero, the settings of each pool decide.
 	PoolGrace time.Duration
 	// Abort, once closed, ends a drain. Outside of a drain, it makes Run return without waiting for the workers or telling

@@ -190,7 +190,7 @@ func (n *Node) serve(ctx context.Context) error {
 		return errors.Join(err, n.cluster.Close())
 	}
 	drainer.Work = func(ctx context.Context) error { return n.drainWork(ctx, runs) }
-	defer n.holdSystemd(ctx)()
+	defer n.cfg.Systemd.Hold(ctx, n.log)()
 	why, abort := ErrStopping, n.cfg.Abort
 	if err = n.spawn(ctx); err == nil {
 		n.maintain(running)
@@ -209,6 +209,9 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	if n.cfg.BeforeClose != nil {
 		n.cfg.BeforeClose()
+	}
+	if n.cfg.AfterClose != nil {
+		defer n.cfg.AfterClose()
 	}
 	runs.CancelAll(why)
 	n.http.drain(why)

@@ -105,20 +105,3 @@ func (n *Node) leave(m *manager.Manager, why StopError) error {
 	m.Wait()
 	return errors.Join(err, failure, m.CloseNotes(failure == nil))
 }
-
-// holdSystemd keeps systemd from killing the node between the signal that ends ctx and the call of release.
-func (n *Node) holdSystemd(ctx context.Context) (release func()) {
-	held, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		select {
-		case <-held.Done():
-		case <-ctx.Done():
-			if err := n.cfg.Systemd.Extend(held); err != nil {
-				// Log: The node could not ask systemd for more time. Set `TimeoutStopSec` above `--drain-grace`.
-				n.log.Warn("systemd may kill the node before it has drained", slog.String("error", err.Error()))
-			}
-		}
-	})
-	return func() { stop(); wg.Wait() }
-}

@@ -93,7 +93,7 @@ func (s *Server) directHost() string {
 var errRegistrarEnded = errors.New("the registrar has ended")
 
 // Run runs the registrar, and a node with cfg, until ctx is done or one of them ends. The registrar stops last, so that
-// the node can leave. cfg must have passed through [Server.Configure]. Run may be called once.
+// the node can leave, and so can others that stop at the same time. cfg must have passed through [Server.Configure]. Run may be called once.
 func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	ctx, stopNode := context.WithCancelCause(ctx)
 	defer stopNode(nil)
@@ -134,7 +134,9 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 		err = context.Cause(ctx)
 	}
 	stopServing()
+	release := cfg.Systemd.Hold(serving, n.Logger()) // The registrar may stay for nodes that stop.
 	s.wg.Wait()
+	release()
 	if errors.As(s.failure, new(*daemon.ListenError)) {
 		return usererr.Errorf(usererr.Failed, "is a server running already? for the flags that choose other ports, see: tandem server --help", "%w", s.failure)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/actor/staying"
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -83,6 +84,9 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	}
 	select {
 	case <-ctx.Done():
+		if r.staying != nil {
+			r.staying.Stay(cfg.Abort)
+		}
 		return nil
 	case err := <-r.served:
 		// The HTTP server stopped.
@@ -115,6 +119,7 @@ type registrar struct {
 	discovery   *discovery.Registrar
 	started     time.Time // of discovery; unlike the time in its status, this one is monotonic
 	voter       *lease.Server
+	staying     *staying.Server // nil without Config.Server
 	mesh        mesh
 	stopMesh    func() // stops mesh.run
 	fitness     *fitnessMonitor
@@ -187,6 +192,9 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	r.claimDefaultDir()
 	// Registrars vote on who holds the name of an actor that must run only once.
 	if err := r.startVoter(); err != nil {
+		return err
+	}
+	if err := r.startStaying(); err != nil {
 		return err
 	}
 	// This opens r.history and r.data, the second NATS connection, which the HTTP API needs.

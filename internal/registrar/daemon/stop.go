@@ -35,6 +35,9 @@ func (r *registrar) parts() (parts []part) {
 	if r.data != nil {
 		parts = append(parts, part{"nats service", func(context.Context) error { return r.closeService() }})
 	}
+	if r.staying != nil {
+		parts = append(parts, part{"notices of nodes that stop", func(context.Context) error { r.staying.Close(); return nil }})
+	}
 	if r.stopMesh != nil {
 		parts = append(parts, part{"links to other nats servers", func(context.Context) error { r.stopMesh(); return nil }})
 	}

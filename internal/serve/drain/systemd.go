@@ -3,8 +3,10 @@ package drain
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
+	"sync"
 	"time"
 )
 
@@ -41,6 +43,23 @@ func (s Systemd) Extend(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// Hold keeps systemd from killing the node between the signal that ends ctx and the call of release.
+func (s Systemd) Hold(ctx context.Context, log *slog.Logger) (release func()) {
+	held, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		select {
+		case <-held.Done():
+		case <-ctx.Done():
+			if err := s.Extend(held); err != nil {
+				// Log: The node could not ask systemd for more time. Set `TimeoutStopSec` above `--drain-grace`.
+				log.Warn("systemd may kill the node before it has drained", slog.String("error", err.Error()))
+			}
+		}
+	})
+	return func() { stop(); wg.Wait() }
 }
 
 func (s Systemd) notify(message string) error {
