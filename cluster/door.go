@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
@@ -60,6 +61,14 @@ func (d nodeDoor) Go(f func(context.Context)) { d.node.engine.Go(f) }
 func (d nodeDoor) BeginStop() {
 	d.node.engine.EndReport.BeginStop()
 	d.node.outbox.BeginStop()
+}
+
+// BeginProgramStop is BeginStop for a program whose exit code says what the stop has lost. Of its messages, only those
+// count that are dropped from now on. Servers that stop meanwhile stay for the node, until deadline at most.
+func (d nodeDoor) BeginProgramStop(deadline time.Time) {
+	d.node.engine.EndReport.BeginStop()
+	d.node.outbox.ReportOnlyDrops()
+	d.node.stopNotice.Begin(deadline, true)
 }
 
 // BeforeClose makes Close call f first. It must be called before the node is shared.

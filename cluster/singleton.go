@@ -25,6 +25,9 @@ import (
 //   - The node closes. The error is [ErrClosed].
 //   - Registrars answer, but none has ever voted. The error matches [ErrUnreachable] and says what to update or set.
 //
+// Under service.Main or server.Main, call Singleton in a task of service.Go. The stop of the service cancels that task, but
+// not the singleton: the drain hands it over, and Singleton returns afterwards.
+//
 // Two terms of a name never overlap if canceled work ends within CancelGrace, or 3 seconds if that is less, and no
 // process is frozen meanwhile. docs/guarantees.md has all conditions.
 //

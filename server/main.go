@@ -21,7 +21,7 @@ import (
 )
 
 // Main is service.Main with an embedded server. It starts the server, calls setup with its node, runs until it is
-// stopped, and never returns. service.HTTP and service.Go take the ctx of setup.
+// stopped, and never returns. service.HTTP, service.Go and service.Defer take the ctx of setup.
 //
 // Main prints the URL of the dashboard. At the first start of a new cluster, it also prints tokens for further copies,
 // for machines and for an administrator, unless the output goes to the journal of systemd.

@@ -2,8 +2,11 @@ package service_test
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
+	"log"
 	"net/http"
+	"os"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/service"
@@ -32,5 +35,27 @@ func ExampleHTTP() {
 			fmt.Fprintln(w, text)
 		})
 		return service.HTTP(ctx, &http.Server{Addr: ":8080", Handler: mux})
+	})
+}
+
+func ExampleGo_singleton() {
+	matchmake := func(ctx context.Context) error {
+		<-ctx.Done()
+		return nil
+	}
+	service.Main(cluster.FromEnv(), func(ctx context.Context, node *cluster.Node) error {
+		service.Go(ctx, func(ctx context.Context) error { return node.Singleton(ctx, "matchmaker", matchmake) })
+		return nil
+	})
+}
+
+func ExampleDefer() {
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	service.Main(cluster.FromEnv(), func(ctx context.Context, _ *cluster.Node) error {
+		service.Defer(ctx, func(context.Context) error { return db.Close() })
+		return nil
 	})
 }

@@ -66,6 +66,12 @@ func IsRefusal(err, why error, actor identity.ActorID) bool {
 	return slices.ContainsFunc(refusalErrors, func(known error) bool { return errors.Is(why, known) })
 }
 
+// IsAnyRefusal reports whether err proves that nothing has run on actor, for whatever reason.
+func IsAnyRefusal(err error, actor identity.ActorID) bool {
+	isRefusal := func(why error) bool { return IsRefusal(err, why, actor) }
+	return slices.ContainsFunc(refusalErrors, isRefusal) || isRefusal(fault.ErrMisuse)
+}
+
 // isRefusalOf reports whether the remote error e proves that nothing has run on actor, for the reason why. It is a
 // refusal only if actor itself made it, before its task had started.
 func isRefusalOf(actor identity.ActorID, e *fault.RemoteError, why error) bool {
@@ -129,8 +135,7 @@ func outcome(ctx context.Context, err error, hasStarted bool) error {
 	if remote, ok := errors.AsType[*fault.RemoteError](err); ok {
 		actor = remote.Source
 	}
-	isRefusal := func(why error) bool { return IsRefusal(err, why, actor) }
-	if errors.As(err, new(unsentError)) || slices.ContainsFunc(refusalErrors, isRefusal) || isRefusal(fault.ErrMisuse) {
+	if errors.As(err, new(unsentError)) || IsAnyRefusal(err, actor) {
 		return ranError{err}
 	}
 	return err

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/stopping"
 )
 
 const (
@@ -34,6 +35,15 @@ func (n *Node) Singleton(ctx context.Context, name string, body func(context.Con
 	if err := identity.CheckNewName(name); err != nil {
 		return fmt.Errorf("singleton: %w", err)
 	}
+	hasOwner := TermOf(ctx) != nil || ActorOf(ctx) != nil // Its cancel is that of ctx, also within a task.
+	if task := stopping.TaskOf(ctx); task != nil && !hasOwner && ctx.Err() == nil {
+		return n.competeAsTask(ctx, task, name, body)
+	}
+	return n.compete(ctx, name, body)
+}
+
+// compete runs body in each term of name that the node gets.
+func (n *Node) compete(ctx context.Context, name string, body func(context.Context) error) error {
 	for {
 		t, err := n.awaitTerm(ctx, name)
 		if err != nil {

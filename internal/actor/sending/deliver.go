@@ -2,8 +2,10 @@ package sending
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -135,10 +137,24 @@ func (d *delivery) offer(ctx context.Context, to identity.ActorID, sent func()) 
 		d.backoff, d.window = min(max(2*d.backoff, firstPause), maxPause), 1
 	case failed > 1 && !isGone && !engine.IsRefusal(err, fault.ErrWrongKind, to):
 		d.end(failed, fmt.Errorf("some may have run: %w", err))
+	case isOfHandler(err, to):
+		d.finish(failed, err, true)
 	default:
 		d.end(failed, err)
 	}
 	return false, nil
+}
+
+// isOfHandler reports whether err, the error of a call, shows that a handler of actor has run to its end.
+func isOfHandler(err error, actor identity.ActorID) bool {
+	remote, isRemote := errors.AsType[*fault.RemoteError](err)
+	if _, isCancel := fault.Cancellation(err); isCancel || !isRemote || !slices.ContainsFunc(remote.Path, actor.Equal) {
+		return false
+	}
+	if remote.Source.Equal(actor) && errors.As(err, new(*fault.BadMessage)) {
+		return false
+	}
+	return !engine.IsAnyRefusal(err, actor)
 }
 
 // call sends the next messages, and ends those that have succeeded. An error concerns the failed ones after them.
@@ -201,13 +217,16 @@ func (d *delivery) sizeOf(count int) int {
 }
 
 // end removes the next count messages, which have succeeded if err is nil.
-func (d *delivery) end(count int, err error) {
+func (d *delivery) end(count int, err error) { d.finish(count, err, false) }
+
+// finish is end, where hasRun says that err is the result of the handler.
+func (d *delivery) finish(count int, err error, hasRun bool) {
 	if count == 0 {
 		return
 	}
 	if err != nil {
 		d.record(count, err) // It comes first, because fail may cancel the sender.
-		d.outbox.fail(d.batch, count, err)
+		d.outbox.fail(d.batch, count, err, hasRun)
 	}
 	size := d.sizeOf(count)
 	d.backoff = 0

@@ -2,6 +2,7 @@ package sending
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -61,34 +62,45 @@ func (e *failedError) Error() string {
 // Unwrap returns the first failures.
 func (e *failedError) Unwrap() []error { return e.first }
 
-// fail reports that count messages of b have ended with err.
-func (o *Outbox) fail(b *batch, count int, err error) {
+// fail reports that count messages of b have ended with err. hasRun says that err is the result of their handler.
+func (o *Outbox) fail(b *batch, count int, err error, hasRun bool) {
 	by, ctx := b.owner, b.carried.Into(context.Background())
 	attrs := append(b.attrs(), slog.Int("messages", count), slog.String("error", err.Error()))
-	if _, isCancel := fault.Cancellation(err); by.isCanceled() && (isCancel || fault.IsCancellation(err, by.key.end())) {
+	_, isCancel := fault.Cancellation(err)
+	isCanceled := by.isCanceled() && (isCancel || fault.IsCancellation(err, by.key.end()))
+	if count > 1 {
+		err = fmt.Errorf("%d messages: %w", count, err)
+	}
+	err = fmt.Errorf("send %q to %s: %w", b.endpoint, b.to.String(), err)
+	if isCanceled {
 		// Log: The nursery or actor that had sent these [messages](actors.md#messages-without-an-answer) was canceled
 		// before they had ended.
 		o.Node.Cfg.Logger.WarnContext(ctx, "messages canceled", attrs...)
 		if by.release != nil {
 			by.key.scope.Interrupt()
 		}
-		return
-	}
-	// Log: A [message](actors.md#messages-without-an-answer) was not delivered, or its handler has failed. It is not sent
-	// again.
-	o.Node.Cfg.Logger.ErrorContext(ctx, "message failed", attrs...)
-	o.Node.Count.FailedMessages.Add(uint64(count))
-	if count > 1 {
-		err = fmt.Errorf("%d messages: %w", count, err)
-	}
-	err = fmt.Errorf("send %q to %s: %w", b.endpoint, b.to.String(), err)
-	if by.release != nil && !by.key.scope.IsSupervised() {
-		by.key.scope.Fail(err)
-		return
+		if by.key.scope != nil && !errors.Is(by.key.end(), fault.ErrClosed) { // The program has withdrawn them itself.
+			return
+		}
+	} else {
+		// Log: A [message](actors.md#messages-without-an-answer) was not delivered, or its handler has failed. It is not
+		// sent again.
+		o.Node.Cfg.Logger.ErrorContext(ctx, "message failed", attrs...)
+		o.Node.Count.FailedMessages.Add(uint64(count))
+		if by.release != nil && !by.key.scope.IsSupervised() {
+			by.key.scope.Fail(err)
+			return
+		}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.keep(failures{count, 1, []error{err}})
+	counts := !isCanceled
+	if o.reportsOnlyDrops {
+		counts = !hasRun
+	}
+	if counts {
+		o.keep(failures{count, 1, []error{err}})
+	}
 }
 
 // keep records f for the stop of the node. o.mu is held.
@@ -114,6 +126,15 @@ func (o *Outbox) BeginStop() {
 	for _, p := range slices.DeleteFunc(o.recent, period.isOld) {
 		o.keep(p.failures)
 	}
+	o.recent = nil
+}
+
+// ReportOnlyDrops is [Outbox.BeginStop] for a node that reports only the messages that are dropped from now on. These
+// include canceled ones, but not those whose handler has returned an error. It may be called again.
+func (o *Outbox) ReportOnlyDrops() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.isStopping, o.reportsOnlyDrops = true, true
 	o.recent = nil
 }
 

@@ -92,6 +92,8 @@ type Outbox struct {
 	recent     []period // Until the stop, the failures that no nursery has got.
 	all        failures // Those that the stop reports.
 	unreported failures // Those of them that no drain has returned.
+
+	reportsOnlyDrops bool // See [Outbox.ReportOnlyDrops].
 }
 
 type queueKey struct {

@@ -165,7 +165,7 @@ func (o *Outbox) followEnd(by *owner, ended <-chan struct{}) {
 	}
 	o.mu.Unlock()
 	for _, b := range dropped {
-		o.fail(b, b.pending, by.key.end())
+		o.fail(b, b.pending, by.key.end(), false)
 	}
 	<-by.idle
 }

@@ -82,7 +82,7 @@ func (p Program) runProcess() error {
 	cfg.Metrics = page
 	cfg.Abort = stopsignal.Abort(ctx)
 	cfg.Systemd = drain.TakeSystemd()
-	defer afterClose(cfg.Abort, func() { time.AfterFunc(abortTimeout, func() { exit(errAborted) }) })()
+	defer whenClosed(cfg.Abort, func() { time.AfterFunc(abortTimeout, func() { exit(errAborted) }) })()
 	return p.run(ctx, cfg, env.probes)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/defaultmux"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
@@ -29,16 +30,20 @@ func (p Program) run(ctx context.Context, cfg runner.Config, probesAddr string) 
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	s := newSources(cfg.Logger, stop)
-	defer s.close()
+	defer s.endLife(runner.ErrStopping)
 
-	var node runner.ReadyNode // It is read after RunNode has returned.
+	var node *cluster.Node // It is read only after Reload has returned.
 	unwatchAbort := func() {}
 	cfg.ShouldDrain = func(context.Context) bool { return true }
-	cfg.BeforeDrain = s.drain
-	cfg.BeforeClose = s.close
+	cfg.BeforeDrain = func(ctx context.Context) { s.beforeDrain(ctx, node) }
+	cfg.BeforeClose = func() { s.beforeClose(node, cfg.Abort) }
+	cfg.AfterClose = func() { // An embedded server may yet stay for long, and the process may be killed meanwhile.
+		s.afterClose()
+		otelsetup.Flush(cfg.Logger, p.Node.TracerProvider, p.Node.MeterProvider)
+	}
 	cfg.Reload = func(running context.Context, n runner.ReadyNode) {
-		node = n
-		unwatchAbort = afterClose(cfg.Abort, n.Cluster().Abort)
+		node = n.Cluster()
+		unwatchAbort = whenClosed(cfg.Abort, node.Abort)
 		health.fail("the setup of the service has not returned")
 		if p.setUp(running, s, n) {
 			defaultmux.RestoreVars() // The setup may have published the first variable.
@@ -46,7 +51,7 @@ func (p Program) run(ctx context.Context, cfg runner.Config, probesAddr string) 
 			health.follow(n.Health)
 			// Log: The setup of a [Go service](go-service.md) has returned.
 			s.log.Info("service ready")
-			s.watchNode(running, n.Cluster())
+			s.watchNode(running, node)
 		}
 		health.fail("the service is stopping")
 	}
@@ -54,13 +59,16 @@ func (p Program) run(ctx context.Context, cfg runner.Config, probesAddr string) 
 	unwatchAbort()
 	select {
 	case <-cfg.Abort:
-		return errors.Join(errAborted, err)
+		return errors.Join(errAborted, s.err(), err)
 	default:
 	}
-	if node == nil && ctx.Err() != nil { // A signal has interrupted the start.
+	if node == nil && ctx.Err() != nil { // A signal has interrupted the start, but entities may have begun.
+		if failed, ok := errors.AsType[*cluster.EndError](err); ok {
+			return failed
+		}
 		return nil
 	}
-	return errors.Join(s.wait(), err)
+	return errors.Join(s.err(), err)
 }
 
 // setUp calls the setup of p, and reports whether the service shall run. running is done when the node must stop.
@@ -73,7 +81,7 @@ func (p Program) setUp(running context.Context, s *sources, n runner.ReadyNode) 
 		s.log.Warn("setup has not returned", slog.String("reason", "it must not block; see service.HTTP and service.Go"))
 	}).Stop()
 	returned := make(chan struct{})
-	s.start(func() { // As a task, a setup that blocks cannot keep the node from draining.
+	s.start(func(*task) { // As a task, a setup that blocks cannot keep the node from draining.
 		defer close(returned)
 		if err := p.Setup(s.life, n.Cluster()); isFailure(s.life, err) {
 			s.fail(fmt.Errorf("set up the service: %w", err))
@@ -82,6 +90,7 @@ func (p Program) setUp(running context.Context, s *sources, n runner.ReadyNode) 
 	select {
 	case <-returned:
 	case <-running.Done():
+		s.beginStop(n.Cluster(), time.Now()) // First, because actors may end with the ctx of the setup.
 		s.endLife(context.Cause(running))
 	}
 	return running.Err() == nil
@@ -104,8 +113,8 @@ func isFailure(ctx context.Context, err error) bool {
 	return !errors.Is(err, context.Canceled) && !errors.Is(err, context.Cause(ctx))
 }
 
-// afterClose calls f if c is closed before the call of stop.
-func afterClose(c <-chan struct{}, f func()) (stop func()) {
+// whenClosed calls f if c is closed before the call of stop.
+func whenClosed(c <-chan struct{}, f func()) (stop func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -14,21 +14,25 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 const work = cluster.Func[string, string]("work")
 
+func configure() runner.Config {
+	return Configure(Defaults(false), cluster.Config{Logger: slog.New(slog.DiscardHandler)})
+}
+
 // start runs a service in memory. stop is its first signal.
 func start(t *testing.T, probes string, setup func(context.Context, *cluster.Node) error) (stop func(), result <-chan error) {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
-	cfg := Configure(Defaults(false), cluster.Config{Logger: slog.New(slog.DiscardHandler)})
 	ended := make(chan error, 1)
 	go func() {
 		defer close(ended)
-		ended <- Program{Setup: setup, RunNode: RunMember}.run(ctx, cfg, probes)
+		ended <- Program{Setup: setup, RunNode: RunMember}.run(ctx, configure(), probes)
 	}()
 	t.Cleanup(func() { <-ended })
 	return stop, ended

@@ -12,43 +12,41 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/stopping"
-	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
-// lastWait is how long tasks may take to end after their node has closed.
-const lastWait = time.Second
-
-// sources are the HTTP servers and tasks that bring work to a service. They end before its node drains.
+// sources are the HTTP servers and tasks that bring work to a service. They end before its node drains, but for the tasks
+// that run a singleton.
 type sources struct {
 	log      *slog.Logger
 	stopNode context.CancelCauseFunc
 	isSetUp  chan struct{} // closed when the setup has succeeded
-	ended    chan struct{} // closed when all tasks have ended, after the end of accepting
+	changed  chan struct{} // gets a token when a task ends, or the count of its singletons changes
 
 	// These end in this order: tasks are canceled, open requests are cut off, and the ctx of the setup is done.
 	accepting, finishing, life          context.Context
 	endAccepting, endFinishing, endLife context.CancelCauseFunc
+	// handingOver ends after a drain that has had time left. Otherwise the node ends the singletons as it closes.
+	handingOver    context.Context
+	endHandingOver context.CancelCauseFunc
 
-	mu       sync.Mutex // guards failures, and orders new tasks before the wait for all
-	tasks    sync.WaitGroup
+	mu       sync.Mutex // guards what follows
+	deadline time.Time  // of the drain; zero until the service stops
+	tasks    map[*task]struct{}
+	cleanups []cleanup
 	failures []error
+	running  sync.WaitGroup // Nothing waits for it, because tasks may be abandoned.
 }
 
 type sourcesKey struct{}
 
 func newSources(log *slog.Logger, stopNode context.CancelCauseFunc) *sources {
-	s := &sources{log: log, stopNode: stopNode, isSetUp: make(chan struct{}), ended: make(chan struct{})}
+	s := &sources{log: log, stopNode: stopNode, isSetUp: make(chan struct{}), changed: make(chan struct{}, 1), tasks: make(map[*task]struct{})}
 	s.life, s.endLife = context.WithCancelCause(context.WithValue(context.Background(), sourcesKey{}, s))
 	s.finishing, s.endFinishing = context.WithCancelCause(s.life)
 	s.accepting, s.endAccepting = context.WithCancelCause(s.finishing)
-	context.AfterFunc(s.accepting, func() {
-		s.mu.Lock()
-		s.mu.Unlock() //nolint:staticcheck,gocritic // A task that was being added is counted now.
-		s.tasks.Wait()
-		close(s.ended)
-	})
+	s.handingOver, s.endHandingOver = context.WithCancelCause(context.Background())
 	return s
 }
 
@@ -57,25 +55,6 @@ func sourcesOf(ctx context.Context, caller string) (*sources, error) {
 		return s, nil
 	}
 	return nil, fmt.Errorf("%w: %s needs the ctx that service.Main or server.Main gives to its setup", cluster.ErrMisuse, caller)
-}
-
-// Go implements service.Go.
-func Go(ctx context.Context, task func(context.Context) error) error {
-	s, err := sourcesOf(ctx, "service.Go")
-	if err != nil {
-		return err
-	}
-	s.start(func() {
-		ctx, cancel := context.WithCancelCause(stopping.With(ctx, s.accepting.Done()))
-		defer cancel(nil)
-		defer context.AfterFunc(s.accepting, func() { cancel(context.Cause(s.accepting)) })()
-		err := task(ctx)
-		hasObeyed := s.accepting.Err() != nil && fault.IsCancellation(err, cluster.ErrMoved)
-		if !hasObeyed && isFailure(ctx, err) {
-			s.fail(fmt.Errorf("a task of the service has failed: %w", err))
-		}
-	})
-	return nil
 }
 
 // HTTP implements service.HTTP.
@@ -95,7 +74,7 @@ func HTTP(ctx context.Context, srv *http.Server) error {
 	if err != nil {
 		return fmt.Errorf("%w; choose another Addr for the http.Server", err)
 	}
-	if !s.start(func() { s.serveHTTP(srv, l, serve) }) {
+	if !s.start(func(*task) { s.serveHTTP(srv, l, serve) }) {
 		_ = l.Close() // Nothing was accepted.
 		return context.Cause(s.accepting)
 	}
@@ -119,6 +98,7 @@ func (s *sources) serveHTTP(srv *http.Server, l net.Listener, serve func(net.Lis
 		}
 		return stopping.With(base(l), s.accepting.Done())
 	}
+	defer countConnections(srv).Wait() // Close does not wait for handlers.
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
@@ -132,15 +112,43 @@ func (s *sources) serveHTTP(srv *http.Server, l net.Listener, serve func(net.Lis
 	}
 }
 
-// start runs task, and reports true, unless the service is stopping.
-func (s *sources) start(task func()) bool {
+// countConnections makes srv count its connections until their last handler has returned, or has hijacked them.
+func countConnections(srv *http.Server) *sync.WaitGroup {
+	open, own := new(sync.WaitGroup), srv.ConnState
+	srv.ConnState = func(c net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			open.Add(1)
+		} else if state == http.StateClosed || state == http.StateHijacked {
+			defer open.Done()
+		}
+		if own != nil {
+			own(c, state)
+		}
+	}
+	return open
+}
+
+// start calls run in a new task, and reports true, unless the service is stopping.
+func (s *sources) start(run func(*task)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.accepting.Err() != nil {
 		return false
 	}
-	s.tasks.Go(task)
+	t := &task{sources: s}
+	s.tasks[t] = struct{}{}
+	s.running.Go(func() {
+		defer s.remove(t)
+		run(t)
+	})
 	return true
+}
+
+func (s *sources) remove(t *task) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.tasks, t)
+	chans.Signal(s.changed)
 }
 
 // fail stops the service in order, and makes err a part of its result.
@@ -151,31 +159,8 @@ func (s *sources) fail(err error) {
 	s.stopNode(err)
 }
 
-// drain stops the sources, and waits for them for half of the time that ctx has left. The rest is for the node.
-func (s *sources) drain(ctx context.Context) {
-	s.endAccepting(runner.ErrStopping)
-	deadline, _ := ctx.Deadline() // A drain always has one.
-	select {
-	case <-s.ended:
-	case <-ctx.Done():
-	case <-time.After(time.Until(deadline) / 2):
-		// Log: They have used up their half of `$TANDEM_LIMITS_DRAIN_GRACE`. The requests are cut off, and the node drains.
-		s.log.Warn("requests or tasks of the service still run")
-		s.endFinishing(runner.ErrStopping)
-	}
-}
-
-// close ends the sources at once, and the ctx of the setup.
-func (s *sources) close() { s.endLife(runner.ErrStopping) }
-
-// wait returns the failures of the service, when its node has closed. It abandons tasks that ignore their cancel.
-func (s *sources) wait() error {
-	s.close()
-	select {
-	case <-s.ended:
-	case <-time.After(lastWait):
-		s.fail(errors.New("the setup or a task of service.Go has not ended; each must return when its ctx is done"))
-	}
+// err returns the failures of the service.
+func (s *sources) err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return errors.Join(s.failures...)
