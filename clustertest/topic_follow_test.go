@@ -155,7 +155,7 @@ func TestTopic_hostsOfFollowersStopTogether(t *testing.T) {
 	inNewsroom(t, func(w newsroom) {
 		f := &follower{keepsAlive: true}
 		hosts := []*cluster.Node{f.host(w), f.host(w), f.host(w)}
-		for _, key := range strings.Fields("a b c d e f g h i") {
+		for key := range strings.FieldsSeq("a b c d e f g h i") {
 			succeeds(w.T, w.a.Entity("follower", key), "")
 		}
 		var drains sync.WaitGroup
