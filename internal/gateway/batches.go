@@ -211,7 +211,7 @@ func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[ap
 		return nil, explainBatch(err)
 	}
 	_, err = queue.ClientOf(n.Journal()).Ask(ctx, &size)
-	return &output[api.SizedBatch]{api.SizedBatch{apiVersion, in.Size}}, explainBatch(err)
+	return &output[api.SizedBatch]{api.SizedBatch{API: apiVersion, Size: in.Size}}, explainBatch(err)
 }
 
 type cancelBatchInput struct {
@@ -229,7 +229,7 @@ func (g *Gateway) cancelBatch(ctx context.Context, in *cancelBatchInput) (*outpu
 		return nil, err
 	}
 	canceled, err := batches.ClientOf(n).Cancel(asClient(ctx, n), s, in.Reason, in.Kill)
-	return &output[api.CanceledBatch]{api.CanceledBatch{apiVersion, s, canceled}}, explainBatch(err)
+	return &output[api.CanceledBatch]{api.CanceledBatch{API: apiVersion, Selection: s, Canceled: canceled}}, explainBatch(err)
 }
 
 const (
@@ -295,5 +295,5 @@ func (g *Gateway) releaseRuns(ctx context.Context, in *releaseInput) (*output[ap
 		return nil, err
 	}
 	released, err := batches.ClientOf(n).Release(ctx, batches.Release(*in))
-	return &output[api.Released]{api.Released{apiVersion, released}}, explainBatch(err)
+	return &output[api.Released]{api.Released{API: apiVersion, Released: released}}, explainBatch(err)
 }

@@ -50,7 +50,7 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[api.
 	switch {
 	case err == nil:
 		details, incomplete := detailReader(ctx, client).Read(ctx, x)
-		return &output[api.Explained]{api.Explained{apiVersion, *x, details, incomplete == nil}}, nil
+		return &output[api.Explained]{api.Explained{API: apiVersion, Explanation: *x, Details: details, Detailed: incomplete == nil}}, nil
 	case client.Owner != "" && errors.Is(err, cluster.ErrNotFound) && isOtherWork(ctx, n, in.ID, client.Owner):
 		return nil, web.Require(ctx, tokens.Observe)
 	}

@@ -73,7 +73,7 @@ func (g *Gateway) listNames(ctx context.Context, in *listNamesInput) (*output[ap
 		prefix := lease.KindPrefix(in.Kind)
 		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
 	}
-	return &output[api.ActorNames]{api.ActorNames{apiVersion, names}}, nil
+	return &output[api.ActorNames]{api.ActorNames{API: apiVersion, Names: names}}, nil
 }
 
 // namesTimeout is how long a registrar may take to list the names.

@@ -185,7 +185,7 @@ func (g *Gateway) send(w http.ResponseWriter, r *http.Request, in Messages, from
 	}
 	w.Header().Set("Content-Type", web.JSON)
 	// The client is gone if it fails.
-	_ = huma.DefaultJSONFormat.Marshal(w, api.Sent{apiVersion, sent.Messages, sent.Bytes})
+	_ = huma.DefaultJSONFormat.Marshal(w, api.Sent{API: apiVersion, Sent: sent.Messages, Bytes: sent.Bytes})
 	return nil
 }
 

@@ -30,6 +30,6 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[api.Queu
 	case err != nil:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "%v", err).WithRetry(2).WithHint("ask an operator to run tandem check")
 	default:
-		return &output[api.Queues]{api.Queues{apiVersion, status}}, nil
+		return &output[api.Queues]{api.Queues{API: apiVersion, Status: status}}, nil
 	}
 }

@@ -73,7 +73,7 @@ func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*o
 	}
 	only := queue.ScheduleFilter{Name: in.Name, Actor: actorname.Canonical(in.Actor)}
 	all, next, err := schedulesOf(ctx, n).List(ctx, schedules.Query{Owner: by, Only: only, After: in.After, Limit: in.Limit})
-	return &output[api.Schedules]{api.Schedules{apiVersion, all, next}}, explainSchedule(err)
+	return &output[api.Schedules]{api.Schedules{API: apiVersion, Schedules: all, Next: next}}, explainSchedule(err)
 }
 
 type putScheduleInput struct {

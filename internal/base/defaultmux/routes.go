@@ -117,7 +117,7 @@ func routesIn(state reflect.Value) map[string]route {
 			}
 		case reflect.Struct:
 			for _, field := range v.Fields() {
-				if handler, ok := open(field).Addr().Interface().(*http.Handler); ok && *handler != nil {
+				if handler, ok := reflect.TypeAssert[*http.Handler](open(field).Addr()); ok && *handler != nil {
 					r := newRoute(v.FieldByName("pattern"), *handler)
 					routes[r.pattern] = r
 				}
