@@ -42,9 +42,9 @@ func (t Topic[T]) Publish(ctx context.Context, n *Node, key string, v T) error {
 // ctx of an endpoint, or of a service's request or task, it is [ErrMoved] when [Draining] is closed.
 // Leaving the loop also ends the subscription.
 //
-// An entity follows a topic by subscribing with the ctx of its Serve, or of a task of its nursery. Each value then restarts
-// its idle time, as a call does. To stay while no values come, it needs [KeepAlive]. If an entity or singleton with a
-// KeepAlive is to end, such subscriptions end with ErrMoved after its running calls, so that the loop can call done.
+// An entity follows a topic by subscribing with the ctx of its Serve, or of a task of its nursery, and holding a [KeepAlive]
+// while it reads. Values alone do not keep it from being idle. If an entity or singleton with a KeepAlive is to end, such
+// subscriptions end with ErrMoved after its running calls, so that the loop can call done.
 //
 // A draining node has each entity that follows a topic started on another node, if there is one. Values that are published
 // between the two subscriptions reach neither. After a crash, only the next call or reminder starts the entity.

@@ -95,18 +95,21 @@ func (f *follower) expect(w newsroom, got, starts, ends int32) {
 	}
 }
 
-func TestTopic_valuesKeepAnEntityFromBeingIdle(t *testing.T) {
+// Programs rely on this to save and free the entities that nobody uses.
+func TestTopic_entityWithoutKeepAliveEndsAsIdleAndIsNotResumed(t *testing.T) {
 	t.Parallel()
 	eachFollower(t, false, func(w newsroom, f *follower) {
-		f.host(w)
+		first := f.host(w)
 		succeeds(w.T, w.a.Entity("follower", "ann"), "")
-		for range 5 {
+		for range 3 {
 			pass(50 * time.Second)
 			w.publish(w.a, "k", "v")
 		}
-		f.expect(w, 5, 1, 0)
-		pass(time.Minute)
-		f.expect(w, 5, 1, 1)
+		f.expect(w, 1, 1, 1)
+		succeeds(w.T, w.a.Entity("follower", "ann"), "")
+		f.host(w)
+		drainsSoon(w.T, first)
+		f.expect(w, 1, 2, 2)
 	})
 }
 
@@ -125,30 +128,25 @@ func TestTopic_entityWithKeepAliveOutlastsSilence(t *testing.T) {
 
 func TestTopic_followerMovesWithADrain(t *testing.T) {
 	t.Parallel()
-	for name, keepsAlive := range map[string]bool{"plain": false, "KeepAlive": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			eachFollower(t, keepsAlive, func(w newsroom, f *follower) {
-				first := f.host(w)
-				succeeds(w.T, w.a.Entity("follower", "ann"), "")
-				second := f.host(w)
-				var running sync.WaitGroup
-				running.Go(func() { succeeds(w.T, w.a.Entity("follower", "ann"), "wait") })
-				pass(time.Second)
-				running.Go(func() { drainsSoon(w.T, first) })
-				pass(5 * time.Second)
-				w.publish(w.a, "k", "for the running call")
-				running.Wait()
-				f.expect(w, 1, 2, 1)
-				w.publish(w.a, "k", "for the successor")
-				f.expect(w, 2, 2, 1)
-				if err := drainWithin(w.T, second, 2*time.Second); err != nil {
-					w.Errorf("the last host: %v", err)
-				}
-				f.expect(w, 2, 2, 2)
-			})
-		})
-	}
+	eachFollower(t, true, func(w newsroom, f *follower) {
+		first := f.host(w)
+		succeeds(w.T, w.a.Entity("follower", "ann"), "")
+		second := f.host(w)
+		var running sync.WaitGroup
+		running.Go(func() { succeeds(w.T, w.a.Entity("follower", "ann"), "wait") })
+		pass(time.Second)
+		running.Go(func() { drainsSoon(w.T, first) })
+		pass(5 * time.Second)
+		w.publish(w.a, "k", "for the running call")
+		running.Wait()
+		f.expect(w, 1, 2, 1)
+		w.publish(w.a, "k", "for the successor")
+		f.expect(w, 2, 2, 1)
+		if err := drainWithin(w.T, second, 2*time.Second); err != nil {
+			w.Errorf("the last host: %v", err)
+		}
+		f.expect(w, 2, 2, 2)
+	})
 }
 
 func TestTopic_hostsOfFollowersStopTogether(t *testing.T) {
@@ -169,7 +167,7 @@ func TestTopic_hostsOfFollowersStopTogether(t *testing.T) {
 
 func TestTopic_followerThatCannotMoveIsLogged(t *testing.T) {
 	inNewsroom(t, func(w newsroom) {
-		var f follower
+		f := &follower{keepsAlive: true}
 		first := f.host(w)
 		succeeds(w.T, w.a.Entity("follower", "ann"), "")
 		closed := f.kind()

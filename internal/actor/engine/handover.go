@@ -28,7 +28,7 @@ type ending struct {
 
 	// These fields are for a drain; see drain_notice.go.
 	isDrain      bool      // The drain has reached the term.
-	wasFollowing bool      // The drain has begun its end, and its own work had a subscription to a topic then.
+	wasFollowing bool      // When the drain began its end, it had a KeepAlive and a subscription of its own work.
 	hasHold      bool      // The gate counts one more old call, so that it stays open for the grace period of open tasks.
 	holdsSince   time.Time // Since when new tasks are held back because of that period, or zero.
 	taskDeadline time.Time // When that period ends. It is zero until it begins.
@@ -74,9 +74,10 @@ func (t *Term) beginEnding(isDrain bool) bool {
 	}
 	g, isFirst := &t.gate, t.ending == nil
 	if isFirst {
+		isKeptAlive := g.holds > 0 && !g.isShut
 		t.ending = &ending{
 			isAtOnce: g.isShut, hasHold: isDrain && g.tasks > 0 && !g.isShut,
-			wasFollowing: isDrain && t.following.isOpen() && !g.isShut,
+			wasFollowing: isDrain && t.following.isOpen() && isKeptAlive,
 			changed:      make(chan struct{}, 1), nextRound: make(chan struct{}), over: make(chan struct{}),
 		}
 		if t.ending.hasHold {

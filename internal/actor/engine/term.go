@@ -48,7 +48,7 @@ type Owner interface {
 	Pace() *Pace                                   // Limits how many such terms the node ends at a time. It may be nil.
 
 	Ended(cause error)                    // The term has been canceled.
-	Used()                                // An endpoint has ended, or a value of a topic has come.
+	Used()                                // An endpoint has ended.
 	Panicked(a *Actor)                    // An endpoint of a is panicking.
 	Canceled(a *Actor, c *fault.Canceled) // a has been canceled with c.
 	Resume(ctx context.Context)           // A drain has ended the term while it followed a topic, and its name is given back.

@@ -16,7 +16,6 @@ type Subscription struct {
 	ctx      context.Context
 	draining <-chan struct{}
 	term     *engine.Term // Nil unless it is for the own work of an entity or singleton.
-	owner    engine.Owner // The entity for which each value is a use, or nil.
 	reader   *reader
 	inbox    *inbox
 	unwatch  func() bool // Stops waiting for the end of ctx.
@@ -43,11 +42,8 @@ func (h *Hub) Subscribe(ctx context.Context, topic, key string, draining <-chan 
 		return nil, fmt.Errorf("%w: the node has reached its limit of %d subscriptions", fault.ErrBusy, maxSubscriptions)
 	}
 	s := &Subscription{ctx: ctx, draining: draining, reader: r, inbox: r.acquire(key)}
-	if t := engine.TermOf(ctx); t != nil {
-		s.owner = t.Owner()
-		if draining == nil {
-			s.term, s.draining = t, t.Follow()
-		}
+	if t := engine.TermOf(ctx); t != nil && draining == nil {
+		s.term, s.draining = t, t.Follow()
 	}
 	r.catchUp(ctx, begun)
 	s.cursor = s.inbox.addCursor()
@@ -88,8 +84,6 @@ func (s *Subscription) Each(yield func(data []byte, lagged error) bool) (err err
 			if it.isGap {
 				s.reader.hub.node.Count.Lagged.Add(it.values)
 				lagged = &fault.Lagged{Missed: it.values}
-			} else if s.owner != nil {
-				s.owner.Used()
 			}
 			if !yield(driver.Clone(it.data), lagged) {
 				return nil
