@@ -23,32 +23,41 @@ const (
 	// The pause between the starts of two tries doubles from firstPause to maxPause.
 	firstPause = 50 * time.Millisecond
 	maxPause   = time.Second
+
+	// lateAfter is how long a try must have lasted at a deadline for the servers to count as late.
+	lateAfter = 250 * time.Millisecond
 )
+
+// hintCleanup is for the handler of a run whose ctx is done, or whose tree is canceled. [context.WithoutCancel] would keep
+// the new run in that tree.
+const hintCleanup = "; to queue cleanup, use a ctx that does not come from the handler's, such as context.Background()"
 
 // Do has b carry out r, and returns the last answer and its error. It tries again after a temporary failure, unless
 // work could then be done twice. The MayHaveActed of the failure covers all tries.
 func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 	if ctx.Err() != nil {
-		return Answer{}, context.Cause(ctx)
+		return Answer{}, unsentError(ctx, &r)
 	}
 	if r.Op == Wait || r.Op == WaitTree {
 		return await(ctx, b, r)
 	}
 	begun, mayHaveActed := time.Now(), false
 	unanswered := &Failure{Text: "the job still cleans up, or the server does not answer"}
+	var outage *Failure // That of the last try which says something about the servers.
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+		tried := time.Now()
 		a := b.Try(ctx, r)
 		f := a.Failure
 		if f == nil {
 			return a, nil
 		}
-		isInterrupted := ctx.Err() != nil && (f.Kind == Canceled || f.Kind == Deadline)
-		mayHaveActed = mayHaveActed || f.MayHaveActed
-		if isInterrupted && r.Op == Queue { // The start of a run goes on without its client.
-			mayHaveActed = true
-		}
+		isInterrupted := ctx.Err() != nil && r.Op.isChange() && isStop(f)
+		mayHaveActed = mayHaveActed || f.MayHaveActed || isInterrupted // A change goes on without its client.
 		a.Failure = new(*f)
 		a.Failure.MayHaveActed = mayHaveActed
+		if isInterrupted || f.IsTemporary && isCutShort(ctx, tried) {
+			return a, outageError(ctx, &r, outage, mayHaveActed)
+		}
 		if !f.IsTemporary {
 			return a, finalError(ctx, &r, f, mayHaveActed)
 		}
@@ -61,11 +70,21 @@ func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 			}
 			unanswered = f
 		}
+		outage = f
 		couldActTwice := mayHaveActed && (r.Op == Call || r.Op == RunSchedule)
 		if couldActTwice || time.Since(begun) >= MaxOutage || sleep.For(ctx, pause) != nil {
 			return a, outageError(ctx, &r, f, mayHaveActed)
 		}
 	}
+}
+
+// isStop reports whether f is a cancel or a deadline.
+func isStop(f *Failure) bool { return f.Kind == Canceled || f.Kind == Deadline }
+
+// isCutShort reports whether ctx has ended the try that began at tried before any server was late. The failure of such a
+// try says nothing about the servers. A cancel never does, because the request itself may have caused it.
+func isCutShort(ctx context.Context, tried time.Time) bool {
+	return errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && time.Since(tried) < lateAfter
 }
 
 // await polls until what r waits for has ended, however long an outage lasts.
@@ -94,8 +113,11 @@ func finalError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool) 
 	switch {
 	case mayHaveActed && r.Op == Queue: // The caller must not take this refusal for proof that there is no run.
 		return outageError(ctx, r, f, true)
-	case ctx.Err() != nil && (f.Kind == Canceled || f.Kind == Deadline):
+	case ctx.Err() != nil && isStop(f):
 		return context.Cause(ctx)
+	case f.Kind == Canceled && r.isChildRun():
+		refusal := f.err(r)
+		return describe(refusal.Error()+effect(r, false)+hintCleanup, refusal)
 	case f.Kind == TooSlow:
 		return errors.Join(context.Cause(ctx), f.err(r))
 	case mayHaveActed && r.Op == RemoveSchedule && f.Kind == NotFound: // An earlier try has removed it.
@@ -104,9 +126,27 @@ func finalError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool) 
 	return f.err(r)
 }
 
-// outageError returns the error for a request that is given up after the failure f. It says what may have happened.
+// unsentError returns the error for a request whose ctx was done from the start.
+func unsentError(ctx context.Context, r *Request) error {
+	cause := context.Cause(ctx)
+	if !r.Op.isChange() {
+		return cause
+	}
+	text := cause.Error() + effect(r, false)
+	if r.isChildRun() {
+		text += hintCleanup
+	}
+	return describe(text, cause)
+}
+
+// outageError returns the error for a request that is given up after the failure f. It says what may have happened. f is
+// nil if ctx has ended the request while nothing was wrong with the servers.
 func outageError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool) error {
-	cause, text := context.Cause(ctx), f.Text
+	cause := context.Cause(ctx)
+	text, hint := "ctx ended before the request did", ""
+	if f != nil {
+		text, hint = f.Text, "; try again, or see what is wrong with: tandem check"
+	}
 	if cause != nil { // A try that ctx has ended names the cause, too.
 		text = strings.TrimSuffix(text, ": "+cause.Error())
 		if text == cause.Error() {
@@ -117,21 +157,9 @@ func outageError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool)
 	case r.Op == Call && mayHaveActed && cause != nil:
 		return cause
 	case r.Op == Call && mayHaveActed:
-		return describe(text+"; the work may or may not have been done", &fault.LinkLost{Why: text})
-	case r.Op == Call:
-		text += "; the work has not begun"
-	case r.Op == Queue && mayHaveActed:
-		text += fmt.Sprintf("; the run %v may exist: Queue with this ID returns it, or queues it", r.Run)
-	case r.Op == Queue:
-		text += "; nothing was queued"
-	case r.Op == Cancel && mayHaveActed:
-		text += "; the cancel may have arrived, but the work is not known to have ended"
-	case r.Op == Cancel:
-		text += "; the cancel is not stored"
-	case r.Op == RunSchedule && mayHaveActed:
-		text += "; a run may have been queued, which Schedules then shows as LastRun"
+		return describe(text+effect(r, true), &fault.LinkLost{Why: text})
 	}
-	const hint = "; try again, or see what is wrong with: tandem check"
+	text += effect(r, mayHaveActed)
 	if cause == nil {
 		return describe(text+hint, fault.ErrUnreachable)
 	}
@@ -142,4 +170,26 @@ func outageError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool)
 		return describe(text, cause)
 	}
 	return describe(text+hint, fault.ErrUnreachable, cause)
+}
+
+// effect returns the end of an error's text, which says what the failed request r may have done. It is empty if r only reads.
+func effect(r *Request, mayHaveActed bool) string {
+	var none, maybe string
+	switch r.Op {
+	case Call:
+		none, maybe = "; the work has not begun", "; the work may or may not have been done"
+	case Queue:
+		none, maybe = "; nothing was queued", fmt.Sprintf("; the run %v may exist: Queue with this ID returns it, or queues it", r.Run)
+	case Cancel:
+		none, maybe = "; the cancel is not stored", "; the cancel may have arrived, but the work is not known to have ended"
+	case RunSchedule:
+		none, maybe = "; nothing was queued", "; a run may have been queued, which Schedules then shows as LastRun"
+	case PutSchedule, PauseSchedule, ResumeSchedule, RemoveSchedule:
+		none, maybe = "; the schedule was not changed", "; the schedule may have been changed"
+	default:
+	}
+	if mayHaveActed {
+		return maybe
+	}
+	return none
 }

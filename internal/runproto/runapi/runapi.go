@@ -64,6 +64,12 @@ func (op Op) IsAboutSchedules() bool {
 	}
 }
 
+// isChange reports whether op changes runs or schedules.
+func (op Op) isChange() bool {
+	changesSchedule := op.IsAboutSchedules() && op != ListSchedules
+	return op == Queue || op == Cancel || changesSchedule
+}
+
 // A Request is one operation on an endpoint of the actors with a name.
 type Request struct {
 	Op Op
@@ -93,6 +99,9 @@ type Request struct {
 	Part    string           `cbor:",omitempty"`
 	From    int              `cbor:",omitempty"`
 }
+
+// isChildRun reports whether the handler of a run queues another with r.
+func (r *Request) isChildRun() bool { return r.Op == Queue && r.Parent != identity.UUID{} }
 
 // A Sender says in whose name a request acts. Over HTTPS only User counts, because the token names the owner.
 type Sender struct {
