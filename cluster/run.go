@@ -29,7 +29,8 @@ import (
 // unless it differs from the server's by more than a minute.
 //
 // The run belongs to [Config.Owner], or to the token of a client. With the ctx of a run's handler, a node queues for the
-// owner of that run instead, and the new run joins its tree. For a new root, use another ctx.
+// owner of that run instead, and the new run joins its tree. For a new root, use a ctx that does not come from the handler's.
+// The cleanup of a canceled run needs that, because its tree takes no new run, even with [context.WithoutCancel].
 //
 // The error matches [ErrNotFound] if no actor has ever had the name, [ErrNoEndpoint] if it lacks the endpoint, [ErrBusy]
 // if the queue is full, and [ErrDenied] if a right is missing. Queue outlasts an outage of 30 seconds, and never queues
@@ -134,7 +135,7 @@ func (r *Run[Ret]) Tree(ctx context.Context) ([]RunInfo, error) {
 //
 // Cancel returns nil when all that work has ended, and may be repeated. If a node that has some of it stays silent, the
 // error matches [ErrUnreachable], and the servers keep the cancel for that node. At the deadline of ctx, Cancel returns an
-// error, and a cancel that has reached a server goes on there.
+// error, and a cancel that has reached a server goes on there. So does a handler's cancel of its own run, which ends ctx.
 func (r *Run[Ret]) Cancel(ctx context.Context, cause error) error {
 	_, err := r.request(ctx, runapi.Cancel).withCause(cause).send(ctx)
 	return err

@@ -67,16 +67,36 @@ func (n nodeBackend) Try(ctx context.Context, r runapi.Request) (a runapi.Answer
 		defer n.engine.OnDrain(func() { cancel(ErrDraining) })()
 	}
 	switch {
-	case n.engine.IsClosed():
-		return runapi.Fail(runapi.Closed, "the node %v is closed", n.ID())
 	case len(r.Arg) > n.MaxMessage():
 		return tooLarge(&TooLarge{Size: len(r.Arg), Limit: n.MaxMessage()})
+	case n.engine.IsClosed():
+		return n.tryClosed(ctx, r)
 	case n.own != nil:
 		return (*n.own).Try(ctx, r)
 	case n.fabric.Memory != nil:
 		return runapi.Fail(runapi.Misuse, "a cluster in memory has no queue and no pools: set Config.Join, embed a server with package server, or use clustertest with Options.Queue")
 	}
 	return n.tryElsewhere(ctx, r)
+}
+
+// tryClosed refuses r, unless it queues a run while Close still waits for handlers. A drain cancels the last handlers by
+// closing the node, and they may have cleanup to queue. They get one try, which leaves them time to end.
+func (n nodeBackend) tryClosed(ctx context.Context, r runapi.Request) runapi.Answer {
+	const hint = "; to be sure of cleanup, queue it before the work, with After and AfterAny"
+	switch {
+	case r.Op != runapi.Queue || n.engine.Closing.Err() != nil:
+		return runapi.Fail(runapi.Closed, "the node %v is closed", n.ID())
+	case n.own == nil: // It can no longer call the node that has its backend.
+		return runapi.Fail(runapi.Closed, "the node %v is closed"+hint, n.ID())
+	}
+	ctx, stop := context.WithTimeout(ctx, n.cfg.CancelGrace/2)
+	defer stop()
+	a := (*n.own).Try(ctx, r)
+	if f := a.Failure; f != nil && f.IsTemporary {
+		f.Kind, f.IsTemporary = runapi.Closed, false
+		f.Text = fmt.Sprintf("the node %v is closed, and its last try has failed: %s"+hint, n.ID(), f.Text)
+	}
+	return a
 }
 
 // tryElsewhere sends r to the first node that offers a backend.

@@ -44,7 +44,7 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 	}
 	switch code {
 	case api.CodeParentCanceled:
-		refusal, hint = Denied, "nothing was started; let the job end"
+		refusal, hint = Denied, "nothing was started; clean up in the job itself or by a call, and let the job end"
 	case job.CodeActorNotFound:
 		refusal = Absent
 		exit = cli.NotFound

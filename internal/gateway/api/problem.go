@@ -48,7 +48,7 @@ func ExplainStart(err error) error {
 	case errors.As(err, new(*cluster.LinkLost)), errors.As(err, new(*runs.UnconfirmedError)):
 		return web.Problemf(http.StatusBadGateway, codeLinkLost, "%v", err).WithHint("ask GET " + Path + "/ID before you start it again")
 	case queue.IsRefused(err, queue.Stopped):
-		return web.Problemf(http.StatusConflict, CodeParentCanceled, "%v", err).WithHint("nothing was started; let the job end")
+		return web.Problemf(http.StatusConflict, CodeParentCanceled, "%v", err).WithHint("nothing was started; clean up in the job itself or by a call, and let the job end")
 	case queue.IsRefused(err, queue.Invalid):
 		return web.Problemf(http.StatusUnprocessableEntity, string(job.CodeArgument), "%v", err) // The usual hint is about the body.
 	case queue.IsRefused(err, queue.IDReused):

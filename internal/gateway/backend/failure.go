@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -78,6 +79,9 @@ func (t *try) failureOfRequest(p *web.Problem) *runapi.Failure {
 		if detail != nil {
 			f.Text += fmt.Sprintf("; %s: %s", detail.Location, detail.Message)
 		}
+	}
+	if p.Code == api.CodeParentCanceled && t.Parent == (identity.UUID{}) { // A handler has a better way, which runapi names.
+		hint = p.Hint
 	}
 	if hint != "" {
 		f.Text += "; " + hint

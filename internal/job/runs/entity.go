@@ -33,7 +33,7 @@ func AddForEntity(ctx context.Context, n *cluster.Node, address string, spec *jo
 	if errors.Is(err, cluster.ErrNotFound) {
 		return fmt.Errorf("no node starts entities of kind %q: one needs it in Config.Kinds, with an Allow such as cluster.AllowAll, or as a pool with per_key: %w", kind, err)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, cluster.ErrClosed) { // A node that closes cannot check, and its run may be cleanup.
 		return err
 	}
 	return add(true)
