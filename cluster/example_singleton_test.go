@@ -25,15 +25,21 @@ func ExampleNode_Singleton_tickets() {
 			if err != nil {
 				return err
 			}
-			next := Next.Serve(func(ctx context.Context, _ cluster.None) (int, error) {
+			saving, fail := context.WithCancelCause(ctx)
+			defer fail(nil)
+			next := Next.Serve(func(context.Context, cluster.None) (int, error) {
 				last++
-				return last, store.Save(ctx, fence, last)
+				err := store.Save(saving, fence, last)
+				if err != nil {
+					fail(err) // Further saves fail, too, and the function returns.
+				}
+				return last, err
 			})
 			tickets, err := node.Spawn(ctx, "tickets", new(cluster.Mailbox).Serve(next)...)
 			if err != nil {
 				return err
 			}
-			return tickets.Wait(ctx)
+			return tickets.Wait(saving)
 		})
 	}
 	err = node.Nursery(context.Background(), func(ctx context.Context, nursery *cluster.Nursery) error {

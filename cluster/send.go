@@ -14,6 +14,7 @@ import (
 //
 // A sender's messages run one at a time, in order, and before its later calls and contexts. That holds among all portals
 // that follow one name, and among all that have one actor's id. The sender is the actor of ctx, or else the node.
+// So all HTTP handlers of a node are one sender; to keep them apart, let an entity for each user send.
 // Consecutive messages to a Go endpoint may share a context, and so its id and its span.
 //
 // A message that is refused with [ErrBusy], as by a full [Mailbox], is offered again. It fails if no actor takes any for

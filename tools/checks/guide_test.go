@@ -13,7 +13,7 @@ import (
 func TestDocs_goCodeIsFromExamples(t *testing.T) {
 	unindented := func(s string) string { return regexp.MustCompile(`(?m)^\t+`).ReplaceAllString(s, "") }
 	var sources []string
-	for _, pattern := range []string{"cluster/example*_test.go", "client/example_test.go", "examples/*/*.go"} {
+	for _, pattern := range []string{"cluster/example*_test.go", "client/example_test.go", "service/example_test.go", "examples/*/*.go"} {
 		names, _ := filepath.Glob(pattern) // The patterns are valid.
 		for _, name := range names {
 			if tests, _ := filepath.Glob(filepath.Dir(name) + "/*_test.go"); len(tests) > 0 {

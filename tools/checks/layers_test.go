@@ -100,7 +100,7 @@ var owners = map[string][]string{
 	"github.com/danielgtaylor/huma":     {"internal/serve/openapi", "internal/gateway", "internal/registrar/httpapi"},
 	"github.com/modelcontextprotocol":   {"internal/gateway/mcpserver", "internal/gateway/mcptool"},
 	"github.com/google/jsonschema-go":   {"internal/testkit/apidoc", "internal/gateway/mcptool"},
-	"github.com/jackc/pgx":              {"internal/registrar/history/postgres", "internal/testkit/pgtest"},
+	"github.com/jackc/pgx":              {"internal/registrar/history/postgres", "internal/testkit/pgtest", "examples/counter"},
 	"github.com/coder/websocket":        {"internal/link/tunnel"},
 	"github.com/google/btree":           {"internal/registrar/dispatch"},
 	"go.etcd.io/bbolt":                  {"internal/registrar/history/store"},
