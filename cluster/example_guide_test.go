@@ -195,6 +195,46 @@ func ExampleMailbox_Every() {
 	// saved
 }
 
+// An entity that follows a topic for as long as it lives.
+func ExampleTopic_Subscribe_entity() {
+	const (
+		Prices = cluster.Topic[int]("prices")
+		Last   = cluster.Func[cluster.None, int]("last")
+	)
+	serve := func(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
+		var box cluster.Mailbox
+		var last int
+		prices, done := Prices.Subscribe(ctx, own.Node(), "gold"), cluster.KeepAlive(ctx)
+		own.Go(func(ctx context.Context) error {
+			defer done()
+			for price, err := range prices {
+				if errors.As(err, new(*cluster.Lagged)) {
+					continue
+				} else if err != nil {
+					return err // It matches ErrMoved when the node drains.
+				}
+				if err := box.Do(ctx, func(context.Context) error { last = price; return nil }); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		return box.Serve(Last.Serve(func(context.Context, cluster.None) (int, error) { return last, nil })), nil
+	}
+	ctx := context.Background()
+	node, err := cluster.Start(ctx, cluster.Config{Kinds: []cluster.Kind{{Name: "alarm", Serve: serve}}})
+	check(err)
+	defer node.Close()
+	var last int
+	for last == 0 { // The first call starts the entity.
+		last, err = Last.Call(ctx, node.Entity("alarm", "ann"), cluster.None{})
+		check(err)
+		check(Prices.Publish(ctx, node, "gold", 42))
+	}
+	fmt.Println(last, node.Drain(ctx))
+	// Output: 42 <nil>
+}
+
 // An entity that stays until its own work is done, and then ends.
 func ExampleKeepAlive() {
 	isAnswered := make(chan struct{})
