@@ -92,6 +92,7 @@ func startWeekLoad(s *weekSite, seed uint64) *weekLoad {
 			}
 		})
 	}
+	l.visitors.Go(func() { s.visitActors(ctx, rand.New(rand.NewPCG(seed, 2))) })
 	s.Cleanup(l.finish)
 	return l
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -30,6 +31,9 @@ const (
 	weekMachine = "python" // A node that runs the Python application.
 	weekWeb     = "web"    // The web server of the Python application.
 )
+
+// weekDatabase is the name of PostgreSQL in the diary.
+const weekDatabase = "database"
 
 // A weekVersion is a version of both applications.
 type weekVersion struct {
@@ -60,6 +64,10 @@ type weekSite struct {
 	database    *pgtest.Server // Nil with the built-in store.
 	env         []string       // Of all servers.
 	starts      int
+	isShort     bool // Nothing happens for which it would have to wait long.
+
+	numbers atomic.Int64            // The last number of a visit.
+	copies  map[string]*weekProcess // Those that were stopped in order, by id.
 
 	url, joinToken string
 
@@ -67,10 +75,14 @@ type weekSite struct {
 	processes []*weekProcess // Those that are ready. Like a load balancer, the load sends its requests to these.
 }
 
-func startWeekSite(t *testing.T, python, store string, isEmbedded bool) *weekSite {
-	s := &weekSite{T: t, dir: t.TempDir(), python: python}
+func startWeekSite(t *testing.T, python, store string, isEmbedded, isShort bool) *weekSite {
+	s := &weekSite{T: t, dir: t.TempDir(), python: python, isShort: isShort, copies: make(map[string]*weekProcess)}
 	s.check(os.Mkdir(filepath.Join(s.dir, "locks"), 0o700))
+	s.check(os.Mkdir(filepath.Join(s.dir, "store"), 0o700))
 	s.check(os.WriteFile(filepath.Join(s.dir, "ledger"), nil, 0o600))
+	s.check(os.WriteFile(filepath.Join(s.dir, "diary"), nil, 0o600))
+	artifacts := t.ArtifactDir()
+	t.Cleanup(func() { s.keepDiary(artifacts) })
 	if store == "postgres" {
 		s.database = pgtest.Start(t, "")
 		s.env = []string{"TANDEM_DATABASE=" + s.database.URL(t)}
@@ -156,6 +168,9 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 		if p.version.hasFunction {
 			env = append(env, "WEEK_FUNCTION=1")
 		}
+		if !s.isShort { // If the servers stop first, a letter to an entity waits for the whole grace.
+			env = append(env, "WEEK_INBOX=1")
+		}
 	case weekMachine:
 		cmd = exec.Command(filepath.Join(bin, "tandem"), "join", s.url, "--name", p.name, "--app", "shop:app", "--python", s.python)
 		env = append(env, "TANDEM_JOIN_TOKEN="+s.joinToken)
@@ -202,6 +217,7 @@ func (s *weekSite) startAgain(all ...*weekProcess) (started []*weekProcess) {
 			}
 			return slices.ContainsFunc(p.printed(), func(line string) bool { return strings.Contains(line, weekReady[p.role]) })
 		})
+		s.record("ready", p.id, 0)
 		s.mu.Lock()
 		s.processes = append(s.processes, p)
 		s.mu.Unlock()
@@ -263,15 +279,24 @@ func (s *weekSite) exitOf(p *weekProcess) int {
 	return p.wait()
 }
 
-// stopAll stops processes in order, all at once.
+// stopAll stops processes in order, all at once. Each copy has just had a message whose handler has failed. The diary
+// decides which exit code is right for a copy.
 func (s *weekSite) stopAll(all []*weekProcess) {
+	for _, p := range all {
+		if p.role == weekCopy {
+			s.check(s.visit(p, "wrong", weekVisit{}))
+			s.copies[p.id] = p
+		}
+	}
 	for _, p := range all {
 		s.end("stop", p, syscall.SIGTERM)
 	}
 	for _, p := range all {
-		if code := s.exitOf(p); code != 0 {
+		code := s.exitOf(p)
+		if code != 0 && p.role != weekCopy {
 			s.Errorf("the orderly stop of %s has exited with %d", p.id, code)
 		}
+		s.record("code", p.id, code)
 		s.mark("exit", p)
 	}
 }
@@ -289,17 +314,32 @@ func (s *weekSite) end(event string, p *weekProcess, signal syscall.Signal) {
 	p.signal(signal)
 }
 
-// mark notes in the ledger what happens to p.
+// mark notes in the ledger and the diary what happens to p.
 func (s *weekSite) mark(event string, p *weekProcess) {
 	s.Logf("%s   %s %s", time.Now().Format("15:04:05.000"), event, p.id)
 	s.note(event, p.id, "-")
+	s.record(event, p.id, 0)
 }
 
 // note appends a line to the ledger. Any goroutine may call it.
-func (s *weekSite) note(event, process, run string) {
-	f, err := os.OpenFile(filepath.Join(s.dir, "ledger"), os.O_WRONLY|os.O_APPEND, 0)
+func (s *weekSite) note(event, process, run string) { s.appendLine("ledger", event, process, run, "-") }
+
+// record appends a line to the diary.
+func (s *weekSite) record(event, process string, number int) {
+	s.appendLine("diary", time.Now().UnixMilli(), event, process, "-", 0, number)
+}
+
+// keepDiary copies the diary to dir.
+func (s *weekSite) keepDiary(dir string) {
+	text, err := os.ReadFile(filepath.Join(s.dir, "diary"))
+	s.check(err)
+	s.check(os.WriteFile(filepath.Join(dir, "diary"), text, 0o600))
+}
+
+func (s *weekSite) appendLine(file string, fields ...any) {
+	f, err := os.OpenFile(filepath.Join(s.dir, file), os.O_WRONLY|os.O_APPEND, 0)
 	if err == nil {
-		_, err = fmt.Fprintln(f, event, process, run, "-")
+		_, err = fmt.Fprintln(f, fields...)
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {

@@ -21,7 +21,8 @@ import (
 
 // This trial lives through an ordinary week. An application in Go and one in Python take steady work, while a seed draws
 // deploys, stops and one crash. The applications keep the default settings, except that most jobs run at least once.
-// week_site_test.go has the processes, week_load_test.go the work, and week_check_test.go the rules.
+// week_site_test.go has the processes. For jobs, week_load_test.go has the work, and week_check_test.go the rules. For the
+// actors of the Go application, week_visits_test.go has the work, week_diary_test.go the facts, and week_rules_test.go the rules.
 
 var (
 	weekSeed   = flag.Uint64("week.seed", 1, "the first seed of TestLongWeek")
@@ -40,6 +41,7 @@ var (
 	weekRollback = weekEvent{"rollback", (*week).rollBack}
 	weekRestart  = weekEvent{"restart of everything", (*week).restartAll}
 	weekCrash    = weekEvent{"crash", (*week).crash}
+	weekTogether = weekEvent{"stop of all copies", (*week).stopCopies}
 
 	weekEvents = []weekEvent{
 		weekDeploy, weekField, weekRollback, weekRestart,
@@ -54,9 +56,8 @@ var (
 
 func TestWeek(t *testing.T) {
 	t.Parallel()
-	w := newWeek(t, 0, "embedded")
-	w.isShort = true
-	w.live(weekRollback, weekRestart, weekField, weekCrash)
+	w := newWeek(t, 0, "embedded", true)
+	w.live(weekRollback, weekTogether, weekRestart, weekField, weekCrash)
 }
 
 func TestLongWeek(t *testing.T) {
@@ -66,11 +67,14 @@ func TestLongWeek(t *testing.T) {
 		for store := range strings.SplitSeq(*weekStores, ",") {
 			t.Run(fmt.Sprintf("%s,seed=%d", store, *weekSeed+i), func(t *testing.T) {
 				t.Parallel()
-				w := newWeek(t, *weekSeed+i, store)
+				w := newWeek(t, *weekSeed+i, store, false)
 				events := slices.Clone(weekEvents)
 				w.rand.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
-				const drawn = 6
-				w.live(slices.Insert(events[:drawn], w.rand.IntN(drawn+1), weekCrash)...)
+				events = events[:5]
+				for _, always := range []weekEvent{weekCrash, weekTogether} {
+					events = slices.Insert(events, w.rand.IntN(len(events)+1), always)
+				}
+				w.live(events...)
 			})
 		}
 	}
@@ -79,20 +83,19 @@ func TestLongWeek(t *testing.T) {
 // A week is one life of the site. Only the goroutine of its test changes the site.
 type week struct {
 	*weekSite
-	rand    *rand.Rand
-	load    *weekLoad
-	isShort bool // It draws nothing for which it would have to wait long.
+	rand *rand.Rand
+	load *weekLoad
 }
 
 // newWeek starts a site. With an odd seed, three copies of the Go application embed its servers. Otherwise it has one
 // server of its own.
-func newWeek(t *testing.T, seed uint64, store string) *week {
+func newWeek(t *testing.T, seed uint64, store string, isShort bool) *week {
 	pythons := filepath.SplitList(cmp.Or(os.Getenv("TANDEM_TEST_PYTHON"), "python3"))
 	python := pythons[len(pythons)-1]
 	if err := exec.CommandContext(soon(t), python, "-c", "from pydantic import TypeAdapter").Run(); err != nil {
 		t.Skipf("needs Python with pydantic 2: %s: %v", python, err)
 	}
-	w := &week{rand: rand.New(rand.NewPCG(seed, 7)), weekSite: startWeekSite(t, python, store, seed%2 == 1)}
+	w := &week{rand: rand.New(rand.NewPCG(seed, 7)), weekSite: startWeekSite(t, python, store, seed%2 == 1, isShort)}
 	w.load = startWeekLoad(w.weekSite, seed)
 	return w
 }
@@ -104,9 +107,13 @@ func (w *week) live(events ...weekEvent) {
 		e.happen(w)
 		w.load.awaitAccepted()
 	}
+	w.awaitCalmWork()
 	w.load.finish()
 	w.checkWeek()
+	w.awaitReminders()
+	w.stopAll(slices.DeleteFunc(w.all(), func(p *weekProcess) bool { return p.role == weekServer }))
 	w.stopAll(w.all())
+	w.checkActors()
 }
 
 func (w *week) between(least, most time.Duration) time.Duration {
@@ -201,13 +208,22 @@ func (w *week) pause(all ...*weekProcess) {
 	time.Sleep(w.between(4*time.Second, 8*time.Second))
 	for _, p := range all {
 		p.signal(syscall.SIGCONT)
+		w.record("resume", p.id, 0)
 	}
 }
 
-// scale adds a copy and a machine, and removes them while they have work that outlasts their drain.
+// scale adds a copy and a machine, and removes them while they have work that outlasts their drain. The copy may
+// also have such a message, or such a request.
 func (w *week) scale() {
 	added := []*weekProcess{w.add(weekCopy, w.version), w.add(weekMachine, w.version)}
 	w.load.queueLongWork()
+	switch w.rand.IntN(3) {
+	case 0:
+		w.check(w.visit(added[0], "long", weekVisit{Duration: time.Minute}))
+	case 1:
+		uploaded := w.beginUpload(added[0], time.Minute)
+		defer func() { _ = uploaded() }() // The stop cuts it off.
+	}
 	time.Sleep(2 * time.Second)
 	w.stopAll(added)
 }
@@ -221,7 +237,7 @@ func (w *week) restartAll() {
 	others := slices.DeleteFunc(slices.Clone(all), func(p *weekProcess) bool { return p.hasServer })
 	orders := [][][]*weekProcess{{servers, others}, {others, servers}, {all}}
 	for _, p := range all {
-		w.mark("stop", p) // A job may now lose its lease before its own process gets the signal.
+		w.note("stop", p.id, "-") // A job may now lose its lease before its own process gets the signal.
 	}
 	order := orders[w.rand.IntN(len(orders))]
 	if w.isShort {
@@ -236,9 +252,29 @@ func (w *week) restartAll() {
 	w.startAgain(all...)
 }
 
+// stopCopies stops all copies at once, and starts them again. One has carts, and a request that outlasts their leases.
+// Another has a draft, whose hook fails.
+func (w *week) stopCopies() {
+	copies := w.withRole(weekCopy)
+	w.rand.Shuffle(len(copies), func(i, j int) { copies[i], copies[j] = copies[j], copies[i] })
+	slow, length := copies[0], 13*time.Second // Requests get 15 seconds.
+	if w.isShort {
+		length = 2 * time.Second
+	}
+	w.writeOn(copies[1], "draft")
+	time.Sleep(time.Second) // The drafts that have started elsewhere fail before the signal.
+	uploaded := w.beginUpload(slow, length)
+	w.writeOn(slow, "cart")
+	w.stopAll(copies)
+	w.check(uploaded())
+	w.startAgain(copies...)
+}
+
 // restartStore restarts PostgreSQL, or else each server in turn.
 func (w *week) restartStore() {
 	if w.database != nil {
+		w.record("stop", weekDatabase, 0)
+		defer w.record("ready", weekDatabase, 0)
 		w.database.Stop()
 		time.Sleep(w.between(time.Second, 5*time.Second))
 		w.database.Restart(w.T)
@@ -252,17 +288,26 @@ func (w *week) restartStore() {
 	}
 }
 
-// crash kills a process. A server starts again. Another process may instead be replaced by a new machine.
+// crash kills a process, and a copy if that is none. A server starts again. Another process may instead be replaced by a new machine.
 func (w *week) crash() {
 	defer w.load.withoutCharges()() // They do not run at least once, so a crash may lose them.
-	w.load.queueMails(6, 3000)      // So the process probably dies with work.
+	victims := []*weekProcess{w.anyNode()}
+	if victims[0].role != weekCopy {
+		copies := w.withRole(weekCopy)
+		victims = append(victims, copies[w.rand.IntN(len(copies))])
+	}
+	w.writeOn(victims[len(victims)-1], "account")
+	w.load.queueMails(6, 3000) // So the process probably dies with work.
 	time.Sleep(time.Second)
-	p := w.anyNode()
-	w.kill(p)
+	for _, p := range victims {
+		w.kill(p)
+	}
 	time.Sleep(w.between(time.Second, 3*time.Second))
-	if p.hasServer || w.isShort || w.rand.IntN(2) == 0 {
-		w.startAgain(p)
-	} else {
-		w.add(p.role, p.version)
+	for _, p := range victims {
+		if p.hasServer || w.isShort || w.rand.IntN(2) == 0 {
+			w.startAgain(p)
+		} else {
+			w.add(p.role, p.version)
+		}
 	}
 }

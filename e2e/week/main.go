@@ -1,7 +1,7 @@
 //go:build unix
 
-// Week is the Go application of the trial that lives through an ordinary week. It sets no option but AtLeastOnce.
-// testdata/week/shop.py is the same application in Python.
+// Week is the Go application of the trial that lives through an ordinary week. It keeps the default settings, but
+// for AtLeastOnce and the idle time of two kinds. testdata/week/shop.py has the same jobs in Python.
 //
 // Its variables say which version it is:
 //
@@ -9,7 +9,8 @@
 //	WEEK_FUNCTION  if set, it has the endpoint gift
 //	WEEK_START     "slow" or "broken"
 //	WEEK_ADDR      the address of its web server
-//	WEEK_DIR       the directory of the ledger and the locks
+//	WEEK_DIR       the directory of the ledger, the diary, the locks and the store
+//	WEEK_INBOX     if set, its singleton also sends letters to an entity
 //	WEEK_PROCESS   its name in the ledger
 package main
 
@@ -50,7 +51,9 @@ func main() {
 	if os.Getenv("WEEK_FIELD") != "" {
 		setup = setUp[couponOrder]
 	}
-	server.Main(server.FromEnv(), setup)
+	cfg := server.FromEnv()
+	cfg.Node.Kinds = kinds
+	server.Main(cfg, setup)
 }
 
 func setUp[O order](ctx context.Context, node *cluster.Node) error {
@@ -73,6 +76,33 @@ func setUp[O order](ctx context.Context, node *cluster.Node) error {
 	if _, err := node.Spawn(ctx, "goshop", endpoints...); err != nil {
 		return err
 	}
-	web := site[O]{node.Named("goshop")}
-	return service.HTTP(ctx, &http.Server{Addr: os.Getenv("WEEK_ADDR"), Handler: web.routes(), ReadHeaderTimeout: time.Minute})
+	mux := site[O]{node.Named("goshop")}.routes()
+	if err := setUpActors(ctx, node, mux); err != nil {
+		return err
+	}
+	return service.HTTP(ctx, &http.Server{Addr: os.Getenv("WEEK_ADDR"), Handler: mux, ReadHeaderTimeout: time.Minute})
+}
+
+func setUpActors(ctx context.Context, node *cluster.Node, mux *http.ServeMux) error {
+	pong := func(context.Context, cluster.None) (cluster.None, error) { return cluster.None{}, nil }
+	desk, err := node.Spawn(ctx, "desk", post.Serve(read), ping.Serve(pong))
+	if err != nil {
+		return err
+	}
+	archive, err := node.Spawn(ctx, "archive", post.Serve(read))
+	if err != nil {
+		return err
+	}
+	front{node, desk, archive}.addRoutes(mux)
+	service.Go(ctx, func(ctx context.Context) error { return node.Singleton(ctx, "clock", clock{node, desk}.run) })
+	service.Go(ctx, func(ctx context.Context) error {
+		<-ctx.Done()
+		record("stopping", "-", 0)
+		return nil
+	})
+	service.Defer(ctx, func(context.Context) error {
+		record("cleanup", "-", 0)
+		return nil
+	})
+	return nil
 }

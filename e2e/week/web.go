@@ -13,7 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 )
 
-// A request is the body of each request of the trial.
+const requestTimeout = 5 * time.Second
+
+// A request is the body of a request that concerns jobs.
 type request struct {
 	Function string          `json:"function"`
 	Order    json.RawMessage `json:"order"`
@@ -34,11 +36,11 @@ type status struct {
 
 type site[O order] struct{ shop *cluster.Portal }
 
-func (s site[O]) routes() http.Handler {
+func (s site[O]) routes() *http.ServeMux {
 	mux := http.NewServeMux()
 	for path, handle := range map[string]func(context.Context, request) (status, error){"queue": s.queue, "status": s.status, "stop": s.stop} {
 		mux.HandleFunc("POST /"+path, func(w http.ResponseWriter, r *http.Request) {
-			ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+			ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 			defer cancel()
 			var asked request
 			var answer status

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -51,6 +52,9 @@ func attempt(ctx context.Context, t task) (outcome string, _ error) {
 	select {
 	case <-time.After(time.Duration(t.WorkMS) * time.Millisecond):
 	case <-ctx.Done():
+		if errors.Is(context.Cause(ctx), cluster.ErrClosed) { // Its node has stopped, and no user has canceled it.
+			record("cut", worker.InfoOf(ctx).ID, 0)
+		}
 		return "canceled", context.Cause(ctx)
 	}
 	switch {
@@ -69,16 +73,4 @@ func attempt(ctx context.Context, t task) (outcome string, _ error) {
 		return "error", worker.NoRetry(fmt.Errorf("it has read %d bytes instead of %d", got, t.Reads))
 	}
 	return "done", nil
-}
-
-// note appends a line to the ledger. One write is atomic, so the lines of all processes are in the order of time.
-func note(event, run, detail string) {
-	f, err := os.OpenFile(filepath.Join(os.Getenv("WEEK_DIR"), "ledger"), os.O_WRONLY|os.O_APPEND, 0)
-	if err == nil {
-		_, err = fmt.Fprintln(f, event, os.Getenv("WEEK_PROCESS"), run, cmp.Or(detail, "-"))
-		err = errors.Join(err, f.Close())
-	}
-	if err != nil {
-		panic(err)
-	}
 }
