@@ -3,7 +3,6 @@ package program
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -35,6 +34,11 @@ func (s *sources) beforeDrain(ctx context.Context, node *cluster.Node) {
 		s.log.Warn("requests or tasks of the service still run")
 		s.endFinishing(runner.ErrStopping)
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for t := range s.tasks { // Now, because a singleton may return during the drain.
+		t.outlasts = t.outlasts || t.singletons > 0
+	}
 }
 
 // beforeClose ends the ctx of the setup. If the drain has left time, the tasks that have run a singleton can first
@@ -46,18 +50,12 @@ func (s *sources) beforeClose(node *cluster.Node, abort <-chan struct{}) {
 	}
 	s.mu.Lock()
 	deadline := s.deadline
-	var outlasting []*task
-	for t := range s.tasks {
-		if t.singletons > 0 {
-			outlasting = append(outlasting, t)
-		}
-	}
 	s.mu.Unlock()
 	if deadline.IsZero() { // There was no drain.
 		s.beginStop(node, time.Now())
 	} else if left := time.Until(deadline); left > 0 {
 		s.endHandingOver(runner.ErrStopping)
-		s.await(abort, left, func(t *task) bool { return slices.Contains(outlasting, t) })
+		s.await(abort, left, func(t *task) bool { return t.outlasts })
 	}
 }
 

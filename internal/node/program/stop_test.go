@@ -243,6 +243,24 @@ func TestGo_aSingletonIsHandedOverInTheDrain(t *testing.T) {
 	}
 }
 
+func TestGo_aTaskCanFinishAfterItsSingletonHasAnsweredTheDrain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, err := stopAfter(t, func(life context.Context, node *cluster.Node) error {
+			return Go(life, func(ctx context.Context) error {
+				err := node.Singleton(ctx, "leader", func(ctx context.Context) error {
+					cluster.KeepAlive(ctx) // It ends with the function, so the drain cannot cancel that first.
+					<-cluster.Draining(ctx)
+					return nil
+				})
+				time.Sleep(5 * time.Second)
+				return errors.Join(err, context.Cause(life))
+			})
+		})
+		wantResult(t, err, "")
+	})
+}
+
 func TestGo_aSingletonObeysOtherCancels(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

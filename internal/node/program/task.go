@@ -32,8 +32,11 @@ func Go(ctx context.Context, run func(context.Context) error) error {
 
 // A task is a goroutine of the sources: the setup, an HTTP server, or a function of service.Go.
 type task struct {
-	sources    *sources
-	singletons int // How many it runs. The mutex of the sources guards it.
+	sources *sources
+
+	// The mutex of the sources guards these.
+	singletons int  // How many it runs.
+	outlasts   bool // The drain has begun without a wait for it, because of a singleton.
 }
 
 // Outlast implements [stopping.Task].
