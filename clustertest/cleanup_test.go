@@ -83,15 +83,14 @@ func TestQueue_takesTheCleanupOfAStoppedJob(t *testing.T) {
 					stopImport(t, c, how, func(ctx context.Context, node *cluster.Node) {
 						<-ctx.Done()
 						time.Sleep(time.Second) // A drained node is closed by then.
-						refused := []context.Context{ctx}
-						if how == "cancel" {
-							refused = append(refused, context.WithoutCancel(ctx))
+						_, err := removeFile.Queue(ctx, target(node), cluster.None{}, cluster.RunOptions{})
+						if err != context.Cause(ctx) { //nolint:errorlint // Programs compare it so.
+							t.Errorf("with the handler's ctx: got %v, want only its cause", err)
 						}
-						for _, ctx := range refused {
-							_, err := removeFile.Queue(ctx, target(node), cluster.None{}, cluster.RunOptions{})
-							isStop := errors.As(err, new(*cluster.Canceled)) || errors.Is(err, context.DeadlineExceeded)
-							if !isStop || !strings.Contains(err.Error(), "nothing was queued; to queue cleanup") {
-								t.Errorf("with the handler's ctx: got %v, want the stop and the way", err)
+						if how == "cancel" {
+							_, err := removeFile.Queue(context.WithoutCancel(ctx), target(node), cluster.None{}, cluster.RunOptions{})
+							if !errors.As(err, new(*cluster.Canceled)) || !strings.Contains(err.Error(), "nothing was queued; to queue cleanup") {
+								t.Errorf("with WithoutCancel: got %v, want the cancel and the way", err)
 							}
 						}
 						if _, err := removeFile.Queue(context.Background(), target(node), cluster.None{}, cluster.RunOptions{}); err != nil {

@@ -24,24 +24,26 @@ func (s *heldScript) Try(ctx context.Context, r Request) Answer {
 
 func TestDo_saysWhatAChangeMayHaveDoneWhenCanceled(t *testing.T) {
 	t.Parallel()
-	for op, want := range map[Op][2]string{
-		Queue:          {"nothing was queued", "may exist"},
-		Cancel:         {"is not stored", "may have arrived"},
-		RunSchedule:    {"nothing was queued", "may have been queued"},
-		PutSchedule:    {"was not changed", "may have been changed"},
-		PauseSchedule:  {"was not changed", "may have been changed"},
-		ResumeSchedule: {"was not changed", "may have been changed"},
-		RemoveSchedule: {"was not changed", "may have been changed"},
+	for op, want := range map[Op]string{
+		Queue:          "may exist",
+		Cancel:         "may have arrived",
+		RunSchedule:    "may have been queued",
+		PutSchedule:    "may have been changed",
+		PauseSchedule:  "may have been changed",
+		ResumeSchedule: "may have been changed",
+		RemoveSchedule: "may have been changed",
 	} {
 		for _, cut := range []Answer{Outage(true, "no server answers"), Fail(Canceled, "no server answers")} {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				time.AfterFunc(time.Second, cancel)
-				for _, want := range []string{want[1], want[0]} { // The second request finds ctx done.
-					_, err := Do(ctx, &heldScript{script{cut}}, Request{Op: op})
-					if text := fmt.Sprint(err); !fault.IsCancellation(err, context.Canceled) || !strings.Contains(text, want) || strings.Contains(text, "server") {
-						t.Errorf("%s: got %v, want a cancel with %q", op, err, want)
-					}
+				_, err := Do(ctx, &heldScript{script{cut}}, Request{Op: op})
+				if text := fmt.Sprint(err); !fault.IsCancellation(err, context.Canceled) || !strings.Contains(text, want) || strings.Contains(text, "server") {
+					t.Errorf("%s: got %v, want a cancel with %q", op, err, want)
+				}
+				_, err = Do(ctx, &heldScript{script{cut}}, Request{Op: op})
+				if err != context.Canceled { //nolint:errorlint // Programs compare it so.
+					t.Errorf("%s with a ctx that is done: got %v, want only its cause", op, err)
 				}
 			})
 		}

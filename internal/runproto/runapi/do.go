@@ -28,15 +28,14 @@ const (
 	lateAfter = 250 * time.Millisecond
 )
 
-// hintCleanup is for the handler of a run whose ctx is done, or whose tree is canceled. [context.WithoutCancel] would keep
-// the new run in that tree.
+// hintCleanup is for the handler of a run whose tree is canceled. [context.WithoutCancel] keeps the new run in that tree.
 const hintCleanup = "; to queue cleanup, use a ctx that does not come from the handler's, such as context.Background()"
 
 // Do has b carry out r, and returns the last answer and its error. It tries again after a temporary failure, unless
 // work could then be done twice. The MayHaveActed of the failure covers all tries.
 func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 	if ctx.Err() != nil {
-		return Answer{}, unsentError(ctx, &r)
+		return Answer{}, context.Cause(ctx) // It is not wrapped, because programs compare it with ==.
 	}
 	if r.Op == Wait || r.Op == WaitTree {
 		return await(ctx, b, r)
@@ -124,19 +123,6 @@ func finalError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool) 
 		return nil
 	}
 	return f.err(r)
-}
-
-// unsentError returns the error for a request whose ctx was done from the start.
-func unsentError(ctx context.Context, r *Request) error {
-	cause := context.Cause(ctx)
-	if !r.Op.isChange() {
-		return cause
-	}
-	text := cause.Error() + effect(r, false)
-	if r.isChildRun() {
-		text += hintCleanup
-	}
-	return describe(text, cause)
 }
 
 // outageError returns the error for a request that is given up after the failure f. It says what may have happened. f is
