@@ -12,6 +12,9 @@ import (
 //
 // In a program that imports this package, that line replaces the import of net/http/pprof. The embedded NATS server has the
 // same import, and Go cannot tell the two apart. So this package takes those routes off [http.DefaultServeMux].
+//
+// The NATS server turns block profiling off when it starts. So call [runtime.SetBlockProfileRate] after [Start], or in the
+// setup of [Main].
 func Profiler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
