@@ -96,10 +96,10 @@ func Go(ctx context.Context, task func(ctx context.Context) error) {
 	}
 }
 
-// Defer has cleanup run when the service has stopped, for example to close a database. By then its requests, tasks, actors
-// and hooks have ended, and its node is closed. The functions run newest first, also after a failure of the setup or of the
-// service. Each gets a ctx that lasts for 10 seconds. If one fails or takes longer, the others still run, and the service
-// exits with 1.
+// Defer has cleanup run when the service has stopped, for example to close a database. By then its node is closed, and its
+// requests, tasks, actors and hooks have ended or were abandoned. The functions run newest first, also after a failure of
+// the setup or of the service. Each gets a ctx that lasts for 10 seconds. If one fails or takes longer, the others still
+// run, and the service exits with 1.
 //
 // Defer panics unless ctx comes from the setup of [Main] or of server.Main.
 func Defer(ctx context.Context, cleanup func(ctx context.Context) error) {
