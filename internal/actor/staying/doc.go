@@ -5,11 +5,14 @@
 //
 //  1. A node that stops and needs the servers tells them so each second, with the rest of its grace. It also tells them
 //     when the need is over.
-//  2. A server that stops leaves at once if no node needs it. It takes a node that falls silent for gone.
+//  2. A server that stops leaves if no node needs it. It takes a node that falls silent for gone.
 //  3. Otherwise it asks which servers run on, and leaves if those are a majority. A server no longer answers once it
 //     has asked, so two that stop together never count on each other.
-//  4. It stays no longer than the longest grace that it knew when it began. Nodes that stop one after the other
+//  4. It stays no longer than the longest grace of which it learns at first. Nodes that stop one after the other
 //     therefore cannot hold it for ever.
+//  5. The signals of one stop may come seconds apart. So while nodes are stopping, a server whose end would take the
+//     majority from others lingers for a moment, even if nobody needs it yet. Of one or two servers, each restart
+//     does that, so they do not linger.
 //
 // Nodes and servers of release 0.6.0 neither tell nor answer.
 package staying
@@ -24,6 +27,9 @@ const (
 	noticeInterval = time.Second
 	// maxSilence is how long a notice counts.
 	maxSilence = 5 * time.Second
+	// linger is the moment of rule 5. It ends after answerTimeout if no other server runs on.
+	linger        = 3 * time.Second
+	answerTimeout = 400 * time.Millisecond
 	// poll is how often nodes and servers check whether the need is over.
 	poll = 50 * time.Millisecond
 )

@@ -1,7 +1,6 @@
 package staying
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -11,7 +10,6 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -33,8 +31,9 @@ type Server struct {
 	mu         sync.Mutex      // Guards what follows.
 	needs      map[string]need // By the subject of the node.
 	pruned     time.Time
+	noticed    time.Time // When the last notice came.
 	isStopping bool
-	runOn      map[string]bool // The servers that have answered since the last roll call.
+	runOn      map[string]time.Time // When each other server has last answered the roll call.
 }
 
 // A need is the last notice of a node.
@@ -47,7 +46,7 @@ type need struct {
 func Serve(cfg ServerConfig) (*Server, error) {
 	s := &Server{
 		cfg: cfg, inbox: transport.InboxPrefix + identity.New().String() + ".staying",
-		needs: make(map[string]need), runOn: make(map[string]bool),
+		needs: make(map[string]need), runOn: make(map[string]time.Time),
 	}
 	for subject, receive := range map[string]func(_, _ string, _ []byte){
 		noticeSubject(cfg.Realm, "*"): s.receiveNotice, rollSubject(cfg.Realm): s.answerRoll, s.inbox: s.receiveAnswer,
@@ -71,35 +70,45 @@ func (s *Server) Close() {
 
 // Stay returns when the server may stop, or abort is closed.
 func (s *Server) Stay(abort <-chan struct{}) {
-	s.mu.Lock()
-	s.isStopping = true
-	s.mu.Unlock()
-	_, deadline := s.needed()
-	ctx, stop := context.WithDeadline(context.Background(), deadline)
-	defer stop()
-	var called time.Time
-	for calls := 0; ; {
-		nodes, _ := s.needed()
-		if nodes == 0 || s.leavesMajority() {
+	mayLinger := s.beginStop()
+	begun := time.Now()
+	var called, deadline time.Time
+	for isLogged := false; ; {
+		nodes, latest := s.needed()
+		others, isMajority := s.running()
+		waited := time.Since(begun)
+		if waited < linger && latest.After(deadline) {
+			deadline = latest
+		}
+		isNeeded := nodes > 0 && time.Now().Before(deadline)
+		lingers := mayLinger && waited < linger && (others > 0 || waited < answerTimeout)
+		if isMajority || !isNeeded && !lingers {
 			return
 		}
 		if time.Since(called) >= noticeInterval {
-			if calls++; calls == 2 {
-				// Log: The server waits for `nodes` that are stopping, for their grace at most. A second signal ends the wait.
-				s.cfg.Logger.Info("the server stays for nodes that still save", slog.Int("nodes", nodes))
-			}
 			called = time.Now()
 			s.callRoll()
+		}
+		if isNeeded && waited >= noticeInterval && !isLogged {
+			isLogged = true
+			// Log: The server waits for `nodes` that are stopping, for their grace at most. A second signal ends the wait.
+			s.cfg.Logger.Info("the server stays for nodes that still save", slog.Int("nodes", nodes))
 		}
 		select {
 		case <-abort:
 			return
-		default:
-		}
-		if sleep.For(ctx, poll) != nil {
-			return
+		case <-time.After(poll):
 		}
 	}
+}
+
+// beginStop ends the answers to other servers, and reports whether rule 5 applies.
+func (s *Server) beginStop() (mayLinger bool) {
+	servers := s.cfg.Servers()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.isStopping = true
+	return servers > 2 && time.Since(s.noticed) < maxSilence
 }
 
 // needed returns how many nodes need the servers now, and when the last of their graces ends.
@@ -121,18 +130,16 @@ func (s *Server) prune() {
 	maps.DeleteFunc(s.needs, func(_ string, n need) bool { return !n.expires.After(s.pruned) })
 }
 
-// leavesMajority reports whether the servers that run on are a majority.
-func (s *Server) leavesMajority() bool {
+// running returns how many other servers run on, and whether they are a majority.
+func (s *Server) running() (others int, isMajority bool) {
 	servers := s.cfg.Servers()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return 2*len(s.runOn) > servers
+	maps.DeleteFunc(s.runOn, func(_ string, at time.Time) bool { return time.Since(at) > noticeInterval+answerTimeout })
+	return len(s.runOn), 2*len(s.runOn) > servers
 }
 
 func (s *Server) callRoll() {
-	s.mu.Lock()
-	clear(s.runOn)
-	s.mu.Unlock()
 	_ = s.cfg.Bus.Publish(rollSubject(s.cfg.Realm), s.inbox, nil) // It is repeated.
 }
 
@@ -149,7 +156,7 @@ func (s *Server) receiveAnswer(_, _ string, name []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(name) > 0 { // An empty answer is the broker's.
-		s.runOn[string(name)] = true
+		s.runOn[string(name)] = time.Now()
 	}
 }
 
@@ -161,6 +168,7 @@ func (s *Server) receiveNotice(subject, _ string, data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
+	s.noticed = now
 	s.needs[subject] = need{deadline: now.Add(n.Left), expires: now.Add(min(n.Left, maxSilence))}
 	if now.Sub(s.pruned) > maxSilence {
 		s.prune()

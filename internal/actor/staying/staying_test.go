@@ -72,24 +72,36 @@ func TestStay(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
 	saving := func(w *world) { w.stopNode(time.Minute, 27*s, false) }
+	hasStopped := func(w *world) { w.stopNode(time.Minute, 0, true).End(); synctest.Wait() }
+	signaledLater := func(w *world) {
+		hasStopped(w)
+		later := &Notifier{Bus: w.connect(), Realm: "r", Node: identity.New(), HoldsNames: func() bool { return true }}
+		time.AfterFunc(2*s, func() { later.Begin(time.Now().Add(20*s), false) })
+		w.t.Cleanup(later.End)
+	}
 	for name, tt := range map[string]struct {
 		servers, stopping int
 		nodes             func(*world)
 		want              int // The longest stay in seconds.
 	}{
-		"no node stops":             {3, 3, func(*world) {}, 0},
-		"a node has no names":       {1, 1, func(w *world) { w.stopNode(time.Minute, 0, false) }, 0},
-		"the only server":           {1, 1, saving, 27},
-		"one of two servers":        {2, 1, saving, 27},
-		"one of three servers":      {3, 1, saving, 0},
-		"two of three servers":      {3, 2, saving, 27},
-		"two of five servers":       {5, 2, saving, 0},
-		"a node outlasts its grace": {1, 1, func(w *world) { w.stopNode(20*s, time.Hour, false) }, 20},
-		"the longer of two graces":  {1, 1, func(w *world) { w.stopNode(40*s, time.Hour, false); w.stopNode(20*s, time.Hour, false) }, 40},
-		"a program has no names":    {1, 1, func(w *world) { time.AfterFunc(9*s, w.stopNode(time.Minute, 0, true).End) }, 9},
-		"a node is killed":          {1, 1, func(w *world) { _ = w.stopNode(time.Minute, time.Hour, false).Bus.Close() }, 5},
-		"a second signal":           {1, 1, func(w *world) { saving(w); time.AfterFunc(3*s, func() { close(w.abort) }) }, 3},
-		"a close follows the drain": {1, 1, func(w *world) { w.stopNode(8*s, time.Hour, false).Begin(time.Time{}, false) }, 8},
+		"no node stops":              {3, 3, func(*world) {}, 0},
+		"a rolling update":           {3, 1, hasStopped, 0},
+		"all copies have stopped":    {3, 3, hasStopped, 0},
+		"one of two copies restarts": {2, 1, hasStopped, 0},
+		"the third copy runs on":     {3, 2, hasStopped, 3},
+		"its signal comes later":     {3, 2, signaledLater, 22},
+		"a node has no names":        {1, 1, func(w *world) { w.stopNode(time.Minute, 0, false) }, 0},
+		"the only server":            {1, 1, saving, 27},
+		"one of two servers":         {2, 1, saving, 27},
+		"one of three servers":       {3, 1, saving, 0},
+		"two of three servers":       {3, 2, saving, 27},
+		"two of five servers":        {5, 2, saving, 0},
+		"a node outlasts its grace":  {1, 1, func(w *world) { w.stopNode(20*s, time.Hour, false) }, 20},
+		"the longer of two graces":   {1, 1, func(w *world) { w.stopNode(40*s, time.Hour, false); w.stopNode(20*s, time.Hour, false) }, 40},
+		"a program has no names":     {1, 1, func(w *world) { time.AfterFunc(9*s, w.stopNode(time.Minute, 0, true).End) }, 9},
+		"a node is killed":           {1, 1, func(w *world) { _ = w.stopNode(time.Minute, time.Hour, false).Bus.Close() }, 5},
+		"a second signal":            {1, 1, func(w *world) { saving(w); time.AfterFunc(3*s, func() { close(w.abort) }) }, 3},
+		"a close follows the drain":  {1, 1, func(w *world) { w.stopNode(8*s, time.Hour, false).Begin(time.Time{}, false) }, 8},
 		"an operator cuts the grace": {1, 1, func(w *world) {
 			n := w.stopNode(time.Hour, time.Hour, false)
 			time.AfterFunc(s, func() { n.Begin(time.Now().Add(s), false) })
