@@ -71,6 +71,10 @@ func (d nodeDoor) BeginProgramStop(deadline time.Time) {
 	d.node.stopNotice.Begin(deadline, true)
 }
 
+// AwaitTasks says that the program waits for its own tasks between the drain and the close. The node then starts the
+// entities that they call, if no other node does.
+func (d nodeDoor) AwaitTasks() { d.node.engine.AwaitsTasks.Store(true) }
+
 // BeforeClose makes Close call f first. It must be called before the node is shared.
 func (d nodeDoor) BeforeClose(f func()) { d.node.beforeClose = f }
 

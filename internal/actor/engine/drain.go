@@ -108,10 +108,10 @@ func (n *Node) staysListed(actor identity.UUID) bool {
 // HoldsNames reports whether the node has entities or singletons that have not given their names back.
 func (n *Node) HoldsNames() bool { return n.terms.count() > 0 }
 
-// IsWorking reports whether contexts run that a drain waits for.
+// IsWorking reports whether contexts or tasks run for which the stop of the node waits.
 func (n *Node) IsWorking() bool {
 	n.ExpandAll()
-	return n.Links.working() > 0
+	return n.Links.working() > 0 || n.AwaitsTasks.Load()
 }
 
 // awaitDeregistered calls settled, which waits for the registrars to confirm a deregistration, for CancelGrace at most.

@@ -37,6 +37,8 @@ type Node struct {
 	LacksHistory bool
 	// IsCordoned says that the node starts no new entities.
 	IsCordoned atomic.Bool
+	// AwaitsTasks says that the program of a drained node still waits for its own tasks, which may need entities.
+	AwaitsTasks atomic.Bool
 	// lateAfter is how long an opening may be in transit before this node checks that its opener still waits.
 	lateAfter time.Duration
 

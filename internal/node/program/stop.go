@@ -53,15 +53,21 @@ func (s *sources) beforeClose(node *cluster.Node, abort <-chan struct{}) {
 	s.mu.Unlock()
 	if deadline.IsZero() { // There was no drain.
 		s.beginStop(node, time.Now())
-	} else if left := time.Until(deadline); left > 0 {
+		return
+	}
+	outlasts := func(t *task) bool { return t.outlasts }
+	if left := time.Until(deadline); left > 0 && s.hasTask(outlasts) {
+		node.Internal(door.Key{}).AwaitTasks()
 		s.endHandingOver(runner.ErrStopping)
-		s.await(abort, left, func(t *task) bool { return t.outlasts })
+		s.await(abort, left, outlasts)
 	}
 }
 
 // afterClose runs the cleanups. It first abandons the tasks that ignore their cancel.
 func (s *sources) afterClose() {
 	if !s.await(nil, lastWait, func(*task) bool { return true }) {
+		// Log: They still run after the node has closed, and the exit code is 1. Each must return when its `ctx` is done.
+		s.log.Error("requests or tasks of the service were abandoned")
 		s.fail(errors.New("the setup, a task of service.Go or a handler of service.HTTP has not ended; each must return when its ctx is done"))
 	}
 	s.cleanUp()

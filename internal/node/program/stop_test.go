@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -258,6 +259,37 @@ func TestGo_aTaskCanFinishAfterItsSingletonHasAnsweredTheDrain(t *testing.T) {
 			})
 		})
 		wantResult(t, err, "")
+	})
+}
+
+func TestGo_workBesideASingletonCanStillCallEntities(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var saves atomic.Int64
+		cart := cluster.Kind{Name: "cart", Allow: cluster.AllowAll, Serve: func(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) {
+			add := work.Serve(func(context.Context, string) (string, error) { return "", nil })
+			return []cluster.Endpoint{add}, cluster.OnEnd(ctx, func(context.Context, error) error { saves.Add(1); return nil })
+		}}
+		cfg := configure()
+		cfg.Program.Kinds = []cluster.Kind{cart}
+		setup := func(life context.Context, node *cluster.Node) error {
+			return Go(life, func(ctx context.Context) error {
+				var group sync.WaitGroup
+				defer group.Wait()
+				group.Go(func() {
+					_ = node.Singleton(ctx, "leader", func(ctx context.Context) error { <-ctx.Done(); return nil })
+				})
+				<-ctx.Done()
+				time.Sleep(2 * time.Second)
+				_, err := work.Call(life, node.Entity("cart", "ann"), "")
+				return err
+			})
+		}
+		ctx, stop := context.WithTimeout(t.Context(), 10*time.Second)
+		defer stop()
+		if err := (Program{Setup: setup, RunNode: RunMember}).run(ctx, cfg, ""); err != nil || saves.Load() != 1 {
+			t.Errorf("%d carts have saved, and the service has ended with %v", saves.Load(), err)
+		}
 	})
 }
 
