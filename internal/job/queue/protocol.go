@@ -176,6 +176,10 @@ type Waiting struct {
 	Follows  identity.UUID `cbor:"51,keyasint,omitzero"`  // The run with the same unique text that must end first.
 	// HasSpare says that the last of the run's Retries is only for a drain. It is set only in an Assignment.
 	HasSpare bool `cbor:"52,keyasint,omitempty"`
+
+	// Ahead is the only run of its group that can work before it, or zero if none can. Nil says nothing, so a server
+	// may drop it.
+	Ahead *identity.UUID `cbor:"53,keyasint,omitempty"`
 }
 
 // A Part is a piece of a large request or result.

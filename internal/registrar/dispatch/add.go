@@ -118,6 +118,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	if r.Group != "" {
 		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.round.now.UnixMicro())
 	}
+	s.noteAhead(e)
 	// A large request was uploaded in parts, which must no longer expire.
 	s.parts.attach(a.Waiting.Parts)
 	// A repeat with the same idempotency key must find this run even before the write is committed.

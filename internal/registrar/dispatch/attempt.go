@@ -99,6 +99,10 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	// since the backup.
 	next.Restored = stored.Restored || template.IsHeld
 	next.SortID = stored.SortID
+	// The delay of the retry does not protect the group, because a cancel or a newer run may end the retry.
+	if r.State == journal.RunLost && a.run.Group != "" {
+		s.resumeLater(s.order.PauseGroup(orderOf(next)))
+	}
 	s.requeue(next)
 	return true
 }
@@ -219,6 +223,7 @@ func (s *queueState) requeue(e *store.Entry) {
 	// Forget that a node has the run, and drop the copy that was kept for building a retry.
 	s.untrack(run.ID)
 	s.retries.remove(run.ID)
+	s.noteAhead(e)
 	s.round.write(e)
 	// Enqueue the run before ending its attempt. Otherwise its batch could be empty for a moment, and lose its limit.
 	s.enqueue(e)

@@ -58,6 +58,14 @@ func (bt *bulkTable) hasWork() bool {
 	return slices.ContainsFunc(bt.active, func(change *bulkChange) bool { return len(change.ids) > 0 })
 }
 
+// hidesRuns reports whether the order may lack runs that a new term would find waiting. Replaced runs do not count,
+// because their group knows of them until done is called.
+func (bt *bulkTable) hidesRuns() bool {
+	return slices.ContainsFunc(bt.active, func(change *bulkChange) bool {
+		return len(change.ids) > 0 && !change.isInOrder && change.done == nil
+	})
+}
+
 // joinCancel hands the newly queued run e to a bulk cancel that selects it, and reports whether there is one. Otherwise
 // a client that keeps adding to a batch would outrun the cancel. A change without a key was already confirmed to its
 // client, and takes no more runs.

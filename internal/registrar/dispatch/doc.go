@@ -53,7 +53,7 @@
 //	Q7  A run from a backup is on hold until it is released, also if its node
 //	    returns it, or it is retried.
 //	Q8  The next run of a group begins only when the processes of the last one are
-//	    gone.
+//	    gone. A new term delays only the groups for which the store does not show that.
 //	Q9  The request of a run is removed when its last attempt begins, or the run ends.
 //	    It stays until the end if the run has snoozed, or a drain requeues it. So does a
 //	    large one, unless the requests of assigned runs take more than half of the room.
@@ -156,7 +156,7 @@
 // hold_begin.go puts them on hold, and hold.go releases them. status.go and why.go describe the queue.
 // chain.go finds the steps of a chain. entities.go has what differs for the runs of entities.
 // deploy.go finds code that fits a run. earlier.go reads what earlier releases have stored.
-// later.go has the runs that need a later release.
+// later.go has the runs that need a later release. group_pause.go pauses groups that may have lost a run.
 // Each other subject has a type that owns its state:
 //
 //	keyTable         keys.go        idempotency keys, and repeats of a start

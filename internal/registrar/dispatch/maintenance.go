@@ -24,8 +24,7 @@ type maintenance struct {
 	isQuick             bool            // The timer fires after offerEvery.
 	held                []identity.UUID // The runs on hold that checkHeld reads next.
 	mustRecount         bool            // A run has stopped waiting, and what it has taken in the store is not known.
-	resumeGroups        func()          // Ends the pause with which the term has begun.
-	resumeAt            time.Time
+	pauses              []groupPause    // The oldest first.
 }
 
 // nextMaintenance returns the time until the maintenance timer should fire. The interval is shorter while some run
@@ -47,11 +46,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 		return nil
 	}
 	s.maintenance.lastRun = s.round.now
-	// The runs of a group must not overlap. A new leader pauses idle groups until resumeAt, because the processes of a
-	// run that was just lost may still be alive.
-	if !s.round.now.Before(s.maintenance.resumeAt) {
-		s.maintenance.resumeGroups()
-	}
+	s.resumeGroups()
 	// Nodes also report directly to the store, so the runs assigned to them are read again, in chunks that bound the
 	// size of each read.
 	for ids := range slices.Chunk(s.assigned.ids(), 4*roundRuns) {

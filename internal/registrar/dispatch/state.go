@@ -97,7 +97,13 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 // load rebuilds the state from the store when this registrar becomes the leader, and resumes the work that the previous
 // leader left unfinished.
 func (s *queueState) load(ctx context.Context) error {
-	err := s.readOpen(ctx, s.adopt)
+	ahead := make(map[identity.UUID]identity.UUID)
+	err := s.readOpen(ctx, func(e *store.Entry) {
+		s.adopt(e)
+		if isQueued(e) && e.Waiting.Ahead != nil {
+			ahead[e.ID()] = *e.Waiting.Ahead
+		}
+	})
 	// The runs arrived unsorted. After an error, the caller discards the whole state.
 	s.order.Loaded()
 	if err == nil {
@@ -116,11 +122,10 @@ func (s *queueState) load(ctx context.Context) error {
 	s.offers.codes.load()
 	// Clients that were attached to waiting runs get time to reconnect.
 	s.readers.grantGrace()
-	// A group runs one run at a time. Its last run may just have been lost, with processes that are still dying. The
-	// store does not show that, so all idle groups pause for lostPause.
-	s.maintenance.resumeGroups = s.order.PauseGroups()
-	s.maintenance.resumeAt = s.round.now.Add(lostPause)
-	return err
+	if err != nil {
+		return err
+	}
+	return s.pauseDoubtfulGroups(ctx, ahead)
 }
 
 // readOpen yields all unfinished runs and the rest of the queue's stored state. Large requests are stored in separate

@@ -112,10 +112,11 @@ func TestWhy_Q21NamesTheRunWhoseTurnItIsInTheGroupOfItsOwner(t *testing.T) {
 		w.waits(others, journal.Wait{Cause: journal.WaitBusy, Pool: "farm"})
 		w.ask(w.ends(run, journal.RunOK))
 		w.waits(third, journal.Wait{Cause: journal.WaitGroup, Run: second})
+		delete(w.entries, first)
 		w.newTerm()
 		w.add()
 		w.pass(busyAfter)
-		w.waits(second, journal.Wait{}) // Groups pause at the start of a term.
+		w.waits(second, journal.Wait{}) // Its group pauses, because the new term cannot tell how first has ended.
 	})
 }
 

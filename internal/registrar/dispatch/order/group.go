@@ -18,6 +18,7 @@ type group struct {
 	members  []member // Those that wait, in the order of their arrival.
 	working  []identity.UUID
 	blockers int // Replacements whose waiting runs have not ended yet, and pauses.
+	pauses   int // How many of the blockers are pauses.
 }
 
 // A member is a waiting run of a group.
@@ -205,20 +206,52 @@ func (m *Machine) replaceBefore(g *group, x member) Replacement {
 	return r
 }
 
-// PauseGroups blocks all existing groups that have no running run, until resume is called. The runs of a group must not
-// overlap, and a new leader cannot tell whether an idle group just lost a run whose processes are still alive. The
-// other groups are blocked by their running runs anyway. Further calls of resume do nothing.
-func (m *Machine) PauseGroups() (resume func()) {
-	idle := slices.DeleteFunc(slices.Collect(maps.Values(m.groups)), func(g *group) bool { return len(g.working) > 0 })
-	for _, g := range idle {
+// Ahead returns the only run that works or waits before r in its group, or zero if there is none. Waiting runs that r
+// replaces do not count. ok is false if there are several, or if the group is paused.
+func (m *Machine) Ahead(r *Run) (id identity.UUID, ok bool) {
+	g := m.groups[groupKey{r.Owner(), r.Group}]
+	if g == nil {
+		return id, true
+	}
+	ahead := slices.DeleteFunc(slices.Clone(g.working), func(other identity.UUID) bool { return other == r.ID })
+	if replacesAll := r.Replace && r.Reach == "" && !r.IsOnHold; !replacesAll {
+		n, _ := slices.BinarySearchFunc(g.members, member{id: r.ID, order: r.Order}, compareMembers)
+		if n > 1 || g.blockers > 0 {
+			return id, false
+		}
+		if n == 1 {
+			ahead = append(ahead, g.members[0].id)
+		}
+	}
+	if len(ahead) == 1 {
+		id = ahead[0]
+	}
+	return id, len(ahead) <= 1 && g.pauses == 0
+}
+
+// PauseGroups blocks the groups that have no running run, until resume is called. It spares those whose first run
+// isSafe accepts. Further calls of resume do nothing.
+func (m *Machine) PauseGroups(isSafe func(first identity.UUID, k *Kind) bool) (resume func()) {
+	return m.pause(slices.DeleteFunc(slices.Collect(maps.Values(m.groups)), func(g *group) bool {
+		return len(g.working) > 0 || len(g.members) > 0 && isSafe(g.members[0].id, &g.members[0].lane.Kind)
+	})...)
+}
+
+// PauseGroup blocks the group of r until resume is called, even if it becomes empty.
+func (m *Machine) PauseGroup(r *Run) (resume func()) { return m.pause(m.groupOf(r)) }
+
+func (m *Machine) pause(groups ...*group) (resume func()) {
+	for _, g := range groups {
 		m.blockFirstInGroup(g)
 		g.blockers++
+		g.pauses++
 	}
 	return func() {
-		for _, g := range idle {
+		for _, g := range groups {
 			g.blockers--
+			g.pauses--
 			m.unblockFirstInGroup(g)
 		}
-		idle = nil
+		groups = nil
 	}
 }
