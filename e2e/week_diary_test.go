@@ -70,6 +70,9 @@ func (l *weekLife) String() string {
 
 func (l *weekLife) is(kind string) bool { return strings.HasPrefix(l.name, kind+":") }
 
+// isCart reports whether l keeps its writes until its hook saves them.
+func (l *weekLife) isCart() bool { return l.is("cart") || l.is("wishlist") }
+
 // A weekSpan is a time of trouble.
 type weekSpan struct{ from, to weekTime }
 

@@ -48,7 +48,7 @@ func (v *weekVerdict) judgeExit(process string, code int, output string) {
 // lostHooks returns the hooks that have failed or were skipped since the signal.
 func (d *weekDiary) lostHooks(process string) (losses []weekLoss) {
 	for _, l := range d.lives {
-		hasHook := l.is("cart") || l.is("draft")
+		hasHook := l.isCart() || l.is("draft")
 		if l.process != process || !hasHook || l.hook == "saved" || l.closed < d.when("stop", process)-weekBlur {
 			continue
 		}

@@ -137,14 +137,14 @@ func (v *weekVerdict) judgeWrites(stored func(name string) []int) {
 		case l.is("draft"): // It is there to fail.
 		case slices.Contains(stored(l.name), e.number):
 			v.counts["writes: kept"]++
-			if l.is("cart") && end >= v.when("stop", l.process) {
+			if l.isCart() && end >= v.when("stop", l.process) {
 				v.counts["writes: kept through a stop"]++
 			} else if l.is("account") && isKilled {
 				v.counts["writes: kept through a kill"]++
 			}
-		case l.is("cart") && l.hook == "" && v.when("crash", l.process) <= end+weekSecond:
+		case l.isCart() && l.hook == "" && v.when("crash", l.process) <= end+weekSecond:
 			v.counts["writes: of a killed cart"]++
-		case l.is("cart") && l.hook == "" && v.mayLoseLease(l.process, end, end):
+		case l.isCart() && l.hook == "" && v.mayLoseLease(l.process, end, end):
 			v.counts["writes: of a cart without a lease"]++
 		default:
 			v.fault("%v has lost the write %d, which was confirmed at %v; its hook: %q", l, e.number, e.at, l.hook)

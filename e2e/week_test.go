@@ -252,7 +252,7 @@ func (w *week) restartAll() {
 	w.startAgain(all...)
 }
 
-// stopCopies stops all copies at once, and starts them again. One has carts, and a request that outlasts their leases.
+// stopCopies stops all copies at once, and starts them again. One has a wishlist, and a request that outlasts its lease.
 // Another has a draft, whose hook fails.
 func (w *week) stopCopies() {
 	copies := w.withRole(weekCopy)
@@ -264,7 +264,7 @@ func (w *week) stopCopies() {
 	w.writeOn(copies[1], "draft")
 	time.Sleep(time.Second) // The drafts that have started elsewhere fail before the signal.
 	uploaded := w.beginUpload(slow, length)
-	w.writeOn(slow, "cart")
+	w.writeOn(slow, "wishlist")
 	w.stopAll(copies)
 	w.check(uploaded())
 	w.startAgain(copies...)

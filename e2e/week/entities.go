@@ -37,6 +37,7 @@ var (
 var kinds = []cluster.Kind{
 	{Name: "account", Allow: cluster.AllowAll, Serve: serveAccount},
 	{Name: "cart", Allow: cluster.AllowAll, Serve: serveCart, Idle: shortIdle},
+	{Name: "wishlist", Allow: cluster.AllowAll, Serve: serveWishlist},
 	{Name: "draft", Allow: cluster.AllowAll, Serve: serveDraft},
 	{Name: "alarm", Allow: cluster.AllowAll, Serve: serveAlarm, Idle: shortIdle},
 	{Name: "inbox", Allow: cluster.AllowAll, Serve: serveInbox},
@@ -86,6 +87,12 @@ func serveAccount(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, 
 // A cart saves when it ends.
 func serveCart(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) {
 	l := lifeOf(ctx, "cart:"+cluster.Key(ctx))
+	return l.saveAtEnd(ctx, l.save)
+}
+
+// A wishlist is a cart that does not become idle within a slow stop.
+func serveWishlist(ctx context.Context, _ *cluster.Nursery) ([]cluster.Endpoint, error) {
+	l := lifeOf(ctx, "wishlist:"+cluster.Key(ctx))
 	return l.saveAtEnd(ctx, l.save)
 }
 
