@@ -309,6 +309,8 @@ type Return struct {
 	Version int           `cbor:"2,keyasint"` // Of the run in its Assignment.
 
 	Mismatch *Mismatch `cbor:"60,keyasint,omitempty"` // Nil if the same actor may take it later.
+	// IsBlameless says that the run itself has met no obstacle: its node stops, or has never got it.
+	IsBlameless bool `cbor:"61,keyasint,omitempty"`
 }
 
 // An Assignment gives a run to the node that has asked for it. No other node gets it, unless this one returns it.

@@ -200,7 +200,9 @@ func (s *queueState) takeBack(node identity.NodeID, r queue.Return) {
 	// The higher version wins in the store, and the steps are fixed because the node and the dispatcher write without
 	// asking each other.
 	e = revise(e, queue.ReturnVersionStep-gained)
-	s.round.delayReturned(e)
+	if !r.IsBlameless {
+		s.round.delayReturned(e)
+	}
 	if r.Mismatch != nil {
 		s.noteMismatch(e, r.Mismatch)
 	}

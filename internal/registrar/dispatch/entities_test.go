@@ -53,6 +53,18 @@ func TestEntities_Q25ShareAQueueAndKeepTheirNames(t *testing.T) {
 	})
 }
 
+func TestEntities_aBlamelessReturnIsNotDelayed(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add(forCart("a"), checked)
+		x := returns(w.ask(wantsCarts(w.joinHost())).Assigned[0].Run).(*queue.Exchange)
+		x.Returned[0].IsBlameless = true
+		w.ask(x)
+		if again := w.ask(wantsCarts(w.joinHost())).Assigned; len(again) != 1 {
+			w.Fatalf("the next host has got %+v", again)
+		}
+	})
+}
+
 func TestEntities_obeyTheSettingsOfTheirPool(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.ask(queue.Declare{Pools: []queue.Pool{{Name: "entity:cart", Allow: []string{"alice"}, Private: true}, {Name: "entity:cart:old"}}})

@@ -183,7 +183,7 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	// This node no longer answers for the run, so it deletes its record on disk and stops telling the registrars that
 	// it has the run.
 	c.outbox.release(id)
-	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version, Mismatch: taken.mismatch})
+	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version, Mismatch: taken.mismatch, IsBlameless: !c.isOpen()})
 	// The run no longer counts among those that this node has taken for the pool.
 	c.decrementBusy(taken.reserver.pool)
 	taken.reserver.prefetched.successes = nil

@@ -139,7 +139,7 @@ func TestTake_beginsNoAttemptBesideALostOne(t *testing.T) {
 		}
 		d.heard()
 		w.notify(queue.Notice{Unbegun: d.unbegun()})
-		if returned, ended := d.heard(); !slices.Equal(returned, d.unbegun()) || len(ended) != 1 || ended[0].Run.Attempt == 2 {
+		if returned, ended := d.heard(); !slices.Equal(returned, d.neverGot()) || len(ended) != 1 || ended[0].Run.Attempt == 2 {
 			w.Errorf("the node returns %v, and the ends are %+v", returned, ended)
 		}
 	})

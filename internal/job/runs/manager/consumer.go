@@ -306,7 +306,7 @@ func (c *consumer) nextRequest(room int) *request {
 	// is confirmed.
 	for id, version := range c.unbegun {
 		if !c.held[id] {
-			c.held[id], c.returned = true, append(c.returned, queue.Return{Run: id, Version: version})
+			c.held[id], c.returned = true, append(c.returned, queue.Return{Run: id, Version: version, IsBlameless: true})
 		}
 	}
 	clear(c.unbegun)

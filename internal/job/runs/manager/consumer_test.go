@@ -95,6 +95,11 @@ func (d *dispatcher) change(f func()) {
 	f()
 }
 
+// neverGot is the return of the run by a node that has not got it.
+func (d *dispatcher) neverGot() []queue.Return {
+	return []queue.Return{{Run: d.run.ID, Version: d.run.Moves, IsBlameless: true}}
+}
+
 func (d *dispatcher) unbegun() []queue.Return {
 	return []queue.Return{{Run: d.run.ID, Version: d.run.Moves}}
 }
@@ -192,6 +197,7 @@ func TestTake_returnsNoRunThatItHolds(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		lacking := queue.Return{Run: identity.New(), Version: 1}
 		w.notify(queue.Notice{Unbegun: append(d.unbegun(), lacking)})
+		lacking.IsBlameless = true
 		if returned, _ := d.heard(); !slices.Equal(returned, []queue.Return{lacking}) {
 			w.Errorf("the node returns %v, want only %v", returned, lacking)
 		}
@@ -203,7 +209,7 @@ func TestTake_dropsTheAnswerAfterAStall(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.offer("count", queue.AnswerTimeout+time.Second)
-		if returned, _ := d.heard(); !slices.Equal(returned, d.unbegun()) || len(w.manager.Runs()) > 0 {
+		if returned, _ := d.heard(); !slices.Equal(returned, d.neverGot()) || len(w.manager.Runs()) > 0 {
 			w.Errorf("the node returns %v, and has %+v", returned, w.manager.Runs())
 		}
 	})
