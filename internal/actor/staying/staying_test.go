@@ -86,7 +86,7 @@ func TestStay(t *testing.T) {
 	}{
 		"no node stops":              {3, 3, func(*world) {}, 0},
 		"a rolling update":           {3, 1, hasStopped, 0},
-		"all copies have stopped":    {3, 3, hasStopped, 0},
+		"the other copies are gone":  {3, 1, func(w *world) { hasStopped(w); w.servers[1].Close(); w.servers[2].Close() }, 0},
 		"one of two copies restarts": {2, 1, hasStopped, 0},
 		"the third copy runs on":     {3, 2, hasStopped, 3},
 		"its signal comes later":     {3, 2, signaledLater, 22},
