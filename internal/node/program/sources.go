@@ -116,10 +116,12 @@ func (s *sources) serveHTTP(srv *http.Server, l net.Listener, serve func(net.Lis
 func countConnections(srv *http.Server) *sync.WaitGroup {
 	open, own := new(sync.WaitGroup), srv.ConnState
 	srv.ConnState = func(c net.Conn, state http.ConnState) {
-		if state == http.StateNew {
+		switch state {
+		case http.StateNew:
 			open.Add(1)
-		} else if state == http.StateClosed || state == http.StateHijacked {
+		case http.StateClosed, http.StateHijacked:
 			defer open.Done()
+		case http.StateActive, http.StateIdle:
 		}
 		if own != nil {
 			own(c, state)

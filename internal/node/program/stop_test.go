@@ -200,7 +200,7 @@ func TestGo_aSingletonIsHandedOverInTheDrain(t *testing.T) {
 		"before other work": func(ctx context.Context, node *cluster.Node, singleton func(context.Context) error) error {
 			err := singleton(ctx)
 			time.Sleep(2 * time.Second)
-			hasFinished.Store(node.Err() != cluster.ErrClosed) //nolint:errorlint // A drain matches it.
+			hasFinished.Store(node.Err() != cluster.ErrClosed) // A drain only matches it.
 			return err
 		},
 	} {
