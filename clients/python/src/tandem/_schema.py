@@ -6,6 +6,7 @@ import base64
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from datetime import timedelta
 from decimal import Decimal
 from typing import Any
 
@@ -34,6 +35,8 @@ _JSON_TYPES: dict[type, str] = {str: "string", list: "array", dict: "object"}
 # Clients check these formats, and Python has values that fail: a time without a zone, 1.5 seconds, a URL with a "|".
 _NARROW_FORMATS = "date-time", "time", "duration", "uri", "email", "regex", "ipv6"
 _LONG_EXPONENT = re.compile(r"[eE][-+_]*\d[\d_]{4,}\s*$")
+_INTEGER = re.compile(r"-?\d{1,19}")
+_NANOSECONDS = re.compile(r"\.\d{6}0*[1-9]")
 # Limit (python): Characters that pad the texts of a JSON list to one width, as an array: {}. The value is refused.
 _MAX_PADDING = 1 << 26
 
@@ -110,6 +113,8 @@ class ForReading(Generator):
             (inner if "ref" in schema else found)["x-open"] = True
         if form in ("decimal", "fraction") or inner.get("format") == "fraction":
             inner["x-number"] = "decimal" if form == "decimal" else "fraction"
+        if form in ("timedelta", "datetime", "dict", "bytes"):
+            inner["x-form"] = form
         if form == "dict" and "keys_schema" in schema:
             inner["propertyNames"] = self.generate_inner(schema["keys_schema"])
         return found
@@ -167,17 +172,25 @@ def _of_library(name: str, value: Any) -> Any:
 
 
 class Reviver:
-    """Puts bytes, arrays and declared objects into JSON where its schema has them. pydantic knows none of them."""
+    """Puts bytes, arrays and declared objects into JSON where its schema has them. pydantic knows none of them.
 
-    def __init__(self, whole: dict[str, Any], declared: Mapping[type, Declared], dropped: set[str] | None) -> None:
+    With is_from_go, an integer for a timedelta is in nanoseconds, and null for a collection or bytes is an empty one.
+    """
+
+    def __init__(
+        self, whole: dict[str, Any], declared: Mapping[type, Declared], dropped: set[str] | None, is_from_go: bool
+    ) -> None:
         self._definitions, self._declared = whole.get("$defs", {}), declared
         self._dropped = dropped  # As in Reader.
+        self._is_from_go = is_from_go
         self.has_changed = False
+        self.has_nanoseconds = False  # Whether a time has digits that a datetime drops.
+        self.excused: list[Any] = []  # The integers and nulls of Go that stand for another type.
         self.secrets: list[Any] = []
 
     def revive(self, data: Any, schema: Any, is_open: bool = False) -> Any:
         """With is_open, something other than a field may want a key: a validator, or another member of a union."""
-        if not isinstance(schema, dict) or (type(data) not in _JSON_TYPES and not self._declared):
+        if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._declared or self._is_from_go):
             return data
         schema = resolved(schema, self._definitions)
         is_open |= "x-open" in schema
@@ -185,22 +198,50 @@ class Reviver:
             self.secrets.append(data)
         if name := schema.get("x-declared"):
             return self._own(name, data)
+        if self._is_from_go and (data is None or type(data) is int):
+            data = self._of_go(data, schema)
+            if isinstance(data, (timedelta, bytes)):
+                return data
         if schema.get("anyOf") or schema.get("oneOf"):
             choices = list(_choices([schema], self._definitions))
             fitting = [choice for choice in choices if _has_type(data, choice)]
             is_open |= len(fitting) > 1 and not all("x-keys" in c and "x-open" not in c for c in fitting)
+            if self._is_from_go and len(fitting) > 1 and isinstance(data, (list, dict)):
+                choices = [choice for choice in fitting if _may_be(data, choice, self._definitions)] or choices
             return self.revive(data, {**_choose(data, choices), "anyOf": None}, is_open)
         if isinstance(data, dict):
             return self._object(data, schema, is_open)
         if isinstance(data, str) and schema.get("contentEncoding") == "base64" and "format" not in schema:
             self.has_changed = True
             return _decoded(data)
+        if isinstance(data, str) and schema.get("x-form") == "datetime" and _NANOSECONDS.search(data):
+            self.has_nanoseconds = True
         if not isinstance(data, list):
             return data
         if schema.get("format") == "ndarray":
             self.has_changed = True
             return _array(data)
         return [at(i, self.revive, item, _item(schema, i), is_open) for i, item in enumerate(data)]
+
+    def _of_go(self, data: int | None, schema: dict[str, Any]) -> Any:
+        """Returns what an integer or a nil of Go stands for. It stays as it is if schema has its type."""
+        if schema.get("type") in ("integer", "number", "null") and "x-form" not in schema:
+            return data
+        choices = list(_choices([schema], self._definitions))
+        if any(_takes_as_it_is(data, choice) for choice in choices):
+            return data
+        for choice in choices:
+            if (meant := _empty(choice) if data is None else _duration(data, choice)) is not None:
+                self.has_changed = True
+                self.excused.append(data)
+                return meant
+        return data
+
+    def _key(self, key: str, schema: dict[str, Any]) -> Any:
+        """Go writes a duration that is a key as the text of its nanoseconds."""
+        if resolved(schema, self._definitions).get("x-form") == "timedelta" and _INTEGER.fullmatch(key):
+            return at(key, self._of_go, int(key), schema)
+        return key
 
     def _object(self, data: dict[str, Any], schema: dict[str, Any], is_open: bool) -> Any:
         """Revives the members of an object. A key that its record lacks is refused or, in a result, noted."""
@@ -210,16 +251,67 @@ class Reviver:
             if self._dropped is None:
                 raise Refused(UNKNOWN, step(min(unknown)))
             self._dropped.update(schema.get("title", "") + step(key) for key in unknown)
-        return {key: at(key, self.revive, item, known.get(key, others), is_open) for key, item in data.items()}
+        revived = {key: at(key, self.revive, item, known.get(key, others), is_open) for key, item in data.items()}
+        if self._is_from_go and "propertyNames" in schema:
+            return {self._key(key, schema["propertyNames"]): item for key, item in revived.items()}
+        return revived
 
     def _own(self, name: str, data: Any) -> Any:
         """Returns an object of the declared class with that name."""
         own = next(own for own in self._declared.values() if own.name == name)
         self.has_changed = True
         try:
-            return attempt(f"cannot be read as {name}", own.read, own.codec().read_plain(data, self._dropped))
+            content = own.codec().read_plain(data, self._dropped, self._is_from_go)
+            return attempt(f"cannot be read as {name}", own.read, content)
         except BadValue as error:
             raise Refused(f"cannot be read: {error}") from None
+
+
+def _takes_as_it_is(data: int | None, schema: dict[str, Any]) -> bool:
+    """A float does not count for an integer, because Go writes each float with a fraction or an exponent."""
+    if "enum" in schema or "const" in schema:
+        return data in schema.get("enum", [schema.get("const")])
+    return _takes_anything(schema) or schema.get("type") == ("null" if data is None else "integer")
+
+
+def _may_be(data: Any, schema: Any, definitions: dict[str, Any]) -> bool:
+    """Reports whether each part of a value from Go has a type that schema may take.
+
+    It tells the members of a union like list[str] | list[timedelta] apart.
+    """
+
+    def fits(choice: dict[str, Any]) -> bool:
+        if not _has_type(data, choice):
+            is_duration = type(data) in (int, float) and choice.get("x-form") == "timedelta"
+            return is_duration or (data is None and _empty(choice) is not None)
+        if isinstance(data, dict):
+            known, others = choice.get("properties", {}), choice.get("additionalProperties")
+            return all(_may_be(item, known.get(key, others), definitions) for key, item in data.items())
+        items = enumerate(data) if isinstance(data, list) else ()
+        return all(_may_be(item, _item(choice, i), definitions) for i, item in items)
+
+    return not isinstance(schema, dict) or any(map(fits, _choices([schema], definitions)))
+
+
+def _empty(schema: dict[str, Any]) -> Any:
+    """Returns the empty value of a collection or of bytes, and None for another schema."""
+    if schema.get("type") == "array":
+        return []
+    return {"dict": {}, "bytes": b""}.get(schema.get("x-form", ""))
+
+
+def _duration(nanoseconds: int, schema: dict[str, Any]) -> timedelta | None:
+    """Returns None unless schema is that of a timedelta."""
+    if schema.get("x-form") != "timedelta":
+        return None
+    if not -(1 << 63) <= nanoseconds < 1 << 63:
+        raise Refused("is too large for a time.Duration: send seconds as a float64")
+    if nanoseconds % 1000:
+        raise Refused(
+            f"is {nanoseconds} nanoseconds, but a timedelta has only whole microseconds: "
+            "send a time.Duration after Round(time.Microsecond), or seconds as a float64"
+        )
+    return timedelta(microseconds=nanoseconds // 1000)
 
 
 def has_long_number(data: Any) -> bool:

@@ -350,30 +350,33 @@ class Codec:
         except (Refused, BadValue):
             raise Refused('has what JSON lacks beside a serializer for JSON: give that when_used="always"') from None
 
-    def read_plain(self, data: Any, dropped: set[str] | None = None) -> Any:
-        """Is like read, for plain JSON."""
+    def read_plain(self, data: Any, dropped: set[str] | None = None, is_from_go: bool = False) -> Any:
+        """Is like read, for plain JSON. is_from_go is as in Reviver."""
         if type(data) in self._simple and is_plain(data):
             return data
-        reviver = _schema.Reviver(self._schema, self._declared, dropped)
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go)
         try:
             revived = reviver.revive(data, self._schema["prefixItems"][0])
+            if reviver.has_nanoseconds:  # A refusal would stop each program that sends Go's time.Now().
+                _warn_once(f"{self._name} has a time with nanoseconds, which a datetime drops: send whole microseconds")
             if not self._classes.is_strict:
                 return self._validate(revived)
             if not reviver.has_changed:
                 return self._validate(data, as_json=True)
-            self._check_strictly(data)
+            self._check_strictly(data, reviver.excused)
             return self._validate(revived)
         except Refused as error:
             refused = _without_secrets(error, reviver.secrets)
         raise self._bad(refused)
 
-    def _check_strictly(self, data: Any) -> None:
+    def _check_strictly(self, data: Any, excused: list[Any]) -> None:
         """Checks the types of JSON that has bytes or arrays. Other errors mean nothing: pydantic misreads those."""
         self._check_numbers(data)
         try:
             self._adapter.validator.validate_json(json.dumps([data]), **_BY_NAME)
         except pydantic.ValidationError as error:
-            if wrong := [e for e in error.errors() if e["type"].endswith("_type") and type(e["input"]) in _AS_THEY_ARE]:
+            wrong = [e for e in error.errors() if e["type"].endswith("_type") and type(e["input"]) in _AS_THEY_ARE]
+            if wrong := [e for e in wrong if not any(is_same(e["input"], each) for each in excused)]:
                 raise _invalid(wrong) from None
         except DAMAGE:
             return

@@ -1,0 +1,110 @@
+"""Plain JSON from Go has durations in nanoseconds, and null for a nil slice or map."""
+
+from __future__ import annotations
+
+import dataclasses
+from datetime import datetime, timedelta, timezone
+from typing import Annotated, Any, Literal, Optional, Union
+
+import pydantic
+import pytest
+
+from tandem import BadValue
+from tandem._values import Codec
+
+FIVE = timedelta(seconds=5)
+NANOS = 5_000_000_000
+
+
+@dataclasses.dataclass
+class Plan:
+    wait: timedelta
+    ids: list[int]
+
+
+@dataclasses.dataclass
+class Named:
+    wait: str
+    ids: list[int]
+
+
+class Strict(pydantic.BaseModel, strict=True):
+    wait: timedelta
+    ids: list[int]
+    count: int = 0
+
+
+class InSeconds(pydantic.BaseModel, ser_json_timedelta="float"):
+    wait: timedelta
+
+
+@pytest.mark.parametrize(
+    ("annotation", "data", "want"),
+    [
+        (timedelta, NANOS, FIVE),
+        (timedelta, 0, timedelta()),
+        (timedelta, -1000, timedelta(microseconds=-1)),
+        (timedelta, 9223372036854775000, timedelta(microseconds=9223372036854775)),
+        (timedelta, 5.0, FIVE),  # No time.Duration is a float.
+        (timedelta, "PT5S", FIVE),
+        (Annotated[timedelta, pydantic.Field(lt=timedelta(days=1))], NANOS, FIVE),
+        (Optional[timedelta], NANOS, FIVE),
+        (Optional[timedelta], None, None),
+        (Union[str, timedelta], NANOS, FIVE),
+        (Union[float, timedelta], NANOS, FIVE),
+        (Union[float, timedelta], 5.0, 5.0),
+        (Union[timedelta, int], 7, 7),
+        (Union[Literal[-1], timedelta], -1, -1),
+        (Union[Literal[-1], timedelta], NANOS, FIVE),
+        (Union[list[str], list[timedelta]], [NANOS], [FIVE]),
+        (Union[Named, Plan], {"wait": NANOS, "ids": None}, Plan(FIVE, [])),
+        (tuple[int, timedelta], [NANOS, NANOS], (NANOS, FIVE)),
+        (dict[str, list[Plan]], {"a": [{"wait": NANOS, "ids": None}], "b": None}, {"a": [Plan(FIVE, [])], "b": []}),
+        (dict[timedelta, int], {str(NANOS): 1}, {FIVE: 1}),
+        (Strict, {"wait": NANOS, "ids": None}, Strict(wait=FIVE, ids=[])),
+        (InSeconds, {"wait": NANOS}, InSeconds(wait=FIVE)),
+        (list[int], None, []),
+        (set[int], None, set()),
+        (tuple[int, ...], None, ()),
+        (dict[str, int], None, {}),
+        (dict, None, {}),
+        (bytes, None, b""),
+        (Union[str, list[str]], None, []),
+        (Optional[list[int]], None, None),
+        (Optional[bytes], None, None),
+        (Any, None, None),
+        (dict[str, Any], {"a": None, "b": NANOS}, {"a": None, "b": NANOS}),
+    ],
+)
+def test_a_value_of_go_keeps_its_meaning(annotation: Any, data: Any, want: Any) -> None:
+    got = Codec("x", annotation).read_plain(data, is_from_go=True)
+    assert (got, type(got)) == (want, type(want))
+
+
+@pytest.mark.parametrize(
+    ("annotation", "data", "text"),
+    [
+        (list[Plan], [{"wait": 1500, "ids": []}], r"x\[0\].wait is 1500 nanoseconds.*Round\(time.Microsecond\)"),
+        (timedelta, 10**30, "too large"),
+        (Plan, None, "x is not valid"),
+        (str, None, "x is not valid"),
+        (Strict, {"wait": NANOS, "ids": None, "count": "1"}, "x.count is not valid"),
+    ],
+)
+def test_a_value_of_go_that_does_not_fit_is_refused(annotation: Any, data: Any, text: str) -> None:
+    with pytest.raises(BadValue, match=text):
+        Codec("x", annotation).read_plain(data, is_from_go=True)
+
+
+def test_other_senders_have_seconds_and_no_nil() -> None:
+    assert Codec("x", timedelta).read_plain(5) == FIVE
+    with pytest.raises(BadValue):
+        Codec("x", list[int]).read_plain(None)
+
+
+def test_a_datetime_drops_nanoseconds_with_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    codec, want = Codec("stamp", Optional[datetime]), datetime(2026, 1, 2, 3, 4, 5, 123456, timezone.utc)
+    assert codec.read_plain("2026-01-02T03:04:05.123456Z", is_from_go=True) == want
+    assert not caplog.text
+    assert codec.read_plain("2026-01-02T03:04:05.123456789Z", is_from_go=True) == want
+    assert "stamp has a time with nanoseconds" in caplog.text
