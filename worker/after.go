@@ -10,6 +10,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
@@ -100,7 +101,7 @@ func readAfter(ctx context.Context, part string, next func() any) error {
 	if j.After == nil || part == attempt.PartError && j.After.State == "ok" {
 		return nil
 	}
-	read, decode := attempt.ReadAfter(j.getAfter), json.Unmarshal
+	read, decode := attempt.ReadAfter(j.getAfter), gojson.Unmarshal
 	if a := attempt.Of(ctx); a != nil && a.ReadAfter != nil {
 		read, decode = a.ReadAfter, a.Decode
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/base/jsonzero"
 )
 
@@ -76,9 +77,9 @@ func parseArg(call *Frame, arg any) error {
 	}
 	text := asJSON(call.Arg, call.Bytes)
 	if !call.Strict {
-		return json.Unmarshal(text, arg)
+		return gojson.Unmarshal(text, arg)
 	}
-	return jsonzero.Decode(text, arg, false /* useNumber */)
+	return gojson.DecodeExactly(text, arg, func(text []byte, into any) error { return jsonzero.Decode(text, into, false /* useNumber */) })
 }
 
 // asJSON returns the argument or value of a frame as JSON: raw bytes become base64 text.

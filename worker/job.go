@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/worker/internal/tracing"
 )
 
@@ -199,7 +200,7 @@ func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
 	if raw, _ := v.([]byte); raw != nil && j.MaxBytes > 0 {
 		f.Bytes = raw
 	} else {
-		f.Value, err = json.Marshal(v)
+		f.Value, err = gojson.Marshal(v)
 	}
 	return f, err
 }

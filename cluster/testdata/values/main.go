@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -109,7 +110,7 @@ func (s subject) checkPayloads(sent reflect.Value) {
 // struct that has no exported fields, where encoding/json can lose data.
 func (s subject) checkJSON(sent reflect.Value) {
 	const way = "as JSON"
-	want, wantErr := try(func() ([]byte, error) { return json.Marshal(sent.Interface()) })
+	want, wantErr := try(func() ([]byte, error) { return gojson.Marshal(sent.Interface()) })
 	want = []byte(strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(string(want))) // We do not write for HTML.
 	got, err := try(func() ([]byte, error) { return value.DecodeJSON(must(value.EncodeJSON(sent.Interface())), nil) })
 	switch {

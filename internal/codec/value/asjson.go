@@ -7,8 +7,11 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"math"
 	"reflect"
 	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 )
 
 // Package encoding/json converts between Go values and JSON. Only types with the trait cborForm are converted
@@ -30,6 +33,9 @@ func marshalJSON(v any) (text JSON, err error) {
 	if text, err = stdJSON(v); err != nil {
 		return nil, fmt.Errorf("value has no form in JSON: %w", err)
 	}
+	if s.hasWholeFloat {
+		text = gojson.MarkFloats(text, v)
+	}
 	return text, nil
 }
 
@@ -50,8 +56,9 @@ func stdJSON(v any) (text JSON, err error) {
 
 // A scanner searches a value for data that encoding/json would lose without an error.
 type scanner struct {
-	needsCBOR   bool // A part has a name or a form that encoding/json would not use.
-	isDepthOnly bool // Check only the depth, and also inside types that have marshalers.
+	needsCBOR     bool // A part has a name or a form that encoding/json would not use.
+	hasWholeFloat bool // encoding/json would write a float as an integer.
+	isDepthOnly   bool // Check only the depth, and also inside types that have marshalers.
 }
 
 // held scans x, the content of an interface.
@@ -73,6 +80,8 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 		}
 	}
 	switch v.Kind() {
+	case reflect.Float32, reflect.Float64:
+		s.hasWholeFloat = s.hasWholeFloat || v.Float() == math.Trunc(v.Float())
 	case reflect.Interface:
 		return s.held(v.Interface(), levels-1)
 	case reflect.Pointer:
@@ -129,6 +138,8 @@ func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
 		return p.typ != tagType, nil
 	case kind == reflect.String && !utf8.ValidString(v.String()):
 		return true, refuse("has no form in JSON: byte %d of the text is not UTF-8; use bytes, which become base64", badByte([]byte(v.String())))
+	case v.CanFloat() && (math.IsNaN(v.Float()) || math.IsInf(v.Float(), 0)):
+		return true, refuse("has no form in JSON: it is %v; send a nil pointer or text instead", v.Float())
 	case p.isOpaque && p.hidesData(v):
 		return true, refuse(`has no form in JSON: a %v has its data in unexported fields; add MarshalJSON, or tag the field with json:"-"`, p.typ)
 	}

@@ -8,7 +8,8 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 )
 
 // fitTraits has the traits of the kinds that need a [fitChecker].
@@ -201,7 +202,7 @@ func (c *fitChecker) number(p *plan, major byte, n uint64, size int) error {
 		}
 	case majorBytes, majorText: // JSON has text in a field with the option string.
 		digits, _ := c.bytes(major, n)
-		if c.fromJSON && len(digits) >= longDigits(p) && isRounded(string(digits), width) {
+		if c.fromJSON && len(digits) >= longDigits(p) && gojson.IsRounded(string(digits), width) {
 			rounded = fmt.Sprintf("%.40s", digits)
 		}
 	}
@@ -219,20 +220,6 @@ func fitsFloat32(f float64) bool {
 	}
 	printed, _ := strconv.ParseFloat(strconv.FormatFloat(near, 'g', -1, 32), 64)
 	return printed == f
-}
-
-// isRounded reports whether a JSON number is an integer that a float with that many bits does not hold. Go and JavaScript
-// print a large float as its shortest digits followed by zeros, so these stand for that float, too.
-func isRounded(number string, width int) bool {
-	if strings.ContainsAny(number, ".eE") {
-		return false
-	}
-	f, err := strconv.ParseFloat(number, width)
-	if err != nil {
-		return false
-	}
-	return number != strconv.FormatFloat(f, 'f', 0, 64) &&
-		number != strconv.FormatFloat(f, 'f', -1, width) && number != strconv.FormatFloat(f, 'f', -1, 64)
 }
 
 // longDigits returns how many digits an integer has at least if a float in the type of p cannot hold it.

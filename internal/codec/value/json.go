@@ -2,6 +2,7 @@ package value
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/base/jsonscan"
 	"github.com/tandem-actors/tandem/internal/base/jsonzero"
 )
@@ -124,43 +126,60 @@ func (j JSON) decodeStd(v reflect.Value, p *plan, strict bool) error {
 		}
 		return nil
 	}
-	var err error
-	if strict {
-		err = jsonzero.Decode(j, v.Addr().Interface(), true /* useNumber */)
-	} else {
-		d := json.NewDecoder(bytes.NewReader(j))
+	err := gojson.Decode(j, v.Addr().Interface(), func(text []byte, into any) error {
+		if strict {
+			return jsonzero.Decode(text, into, true /* useNumber */)
+		}
+		d := json.NewDecoder(bytes.NewReader(text))
 		d.UseNumber()
-		err = d.Decode(v.Addr().Interface())
-	}
+		return d.Decode(into)
+	})
 	if err != nil {
 		return plainError(err)
 	}
-	return convertNumbers(v, p)
+	return j.convertNumbers(v, p)
 }
 
-// convertNumbers replaces every json.Number in the interfaces of v by a uint64, an int64 or a float64, as if the
-// number had arrived in CBOR.
-func convertNumbers(v reflect.Value, p *plan) (err error) {
+// convertNumbers replaces every json.Number in the interfaces of v, which was decoded from j, by a uint64, an int64 or a
+// float64, as if the number had arrived in CBOR.
+func (j JSON) convertNumbers(v reflect.Value, p *plan) (err error) {
 	replace(v, p, func(part any) any {
 		n, ok := part.(json.Number)
 		if !ok {
 			return part
 		}
-		if u, err := strconv.ParseUint(n.String(), 10, 64); err == nil {
-			return u
-		}
-		if i, err := strconv.ParseInt(n.String(), 10, 64); err == nil {
-			return i
-		}
-		f, bad := n.Float64()
-		if bad != nil {
-			err = fmt.Errorf("number %s is out of range", n)
-		} else if isRounded(n.String(), 64) {
-			err = fmt.Errorf("in an interface, the integer %.40s would be rounded to a float64: declare a big.Int or a json.Number", n)
-		}
-		return f
+		number, bad := numberInAny(n.String())
+		err = cmp.Or(err, bad)
+		return number
 	})
-	return err
+	if err == nil {
+		return nil
+	}
+	named := gojson.Check(j, p.typ, func(part []byte, t reflect.Type) (err error) {
+		if t.Kind() == reflect.Interface && (part[0] == '-' || isDigit(part[0])) {
+			_, err = numberInAny(string(part))
+		}
+		return err
+	})
+	return cmp.Or(named, refuse("%v", err))
+}
+
+// numberInAny returns what an interface gets for a JSON number.
+func numberInAny(n string) (any, error) {
+	if u, err := strconv.ParseUint(n, 10, 64); err == nil {
+		return u, nil
+	}
+	if i, err := strconv.ParseInt(n, 10, 64); err == nil {
+		return i, nil
+	}
+	f, err := strconv.ParseFloat(n, 64)
+	switch {
+	case err != nil:
+		return f, fmt.Errorf("is the number %.40s, which is out of range: declare a big.Int or a json.Number", n)
+	case gojson.IsRounded(n, 64):
+		return f, fmt.Errorf("is the integer %.40s, which an interface would round to a float64: declare a big.Int or a json.Number", n)
+	}
+	return f, nil
 }
 
 // CBOR is a value in CBOR. It is sent unchanged.

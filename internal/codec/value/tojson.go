@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -15,6 +14,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 )
 
 // toJSON converts CBOR to JSON, and keeps the order of keys. As in encoding/json, bytes become base64, times
@@ -213,9 +214,9 @@ func needsEscape(r rune) bool {
 	return r < ' '
 }
 
-// encode writes what encoding/json writes for v, a number or a time.
+// encode writes v, a float or a time.
 func (w *jsonWriter) encode(v any) error {
-	text, err := json.Marshal(v)
+	text, err := gojson.Marshal(v)
 	if err != nil {
 		return plainError(err)
 	}
@@ -290,13 +291,13 @@ func (w *jsonWriter) simple(n uint64, size int) error {
 	return nil
 }
 
-// float writes a number as encoding/json writes one of that many bits.
+// float writes a number as encoding/json writes one of that many bits, but never as an integer.
 func (w *jsonWriter) float(f float64, bits int) error {
 	switch size := math.Abs(f); {
 	case math.IsNaN(f) || math.IsInf(f, 0):
 		return fmt.Errorf("%v", f)
 	case size == 0 || size > 1e-5 && size < 1e20: // These have no exponent, and need no allocation.
-		w.out.write(strconv.AppendFloat(w.scratch[:0], f, 'f', -1, bits))
+		w.out.write(gojson.AsFloat(strconv.AppendFloat(w.scratch[:0], f, 'f', -1, bits)))
 		return nil
 	case bits == 32:
 		return w.encode(float32(f))
