@@ -1339,7 +1339,7 @@ class Job:
         self._may_move: bool = get("may_move", False)  # A mismatch returns its run to the queue.
         self._is_plain: bool = get("plain", False)  # The argument only looks like a message of the package tandem.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
-        self._borrowed: set[int] = set()  # The threads of executors that run what the job began before any cancel.
+        self._borrowed: set[int] = set()  # The threads of pools that run what the job began before any cancel.
         self._began = time.monotonic()
         self._earlier_threads = _raw_threads()
         self._lock = threading.Lock()  # Guards the messages, the progress, the credit and the waiters.
@@ -2060,6 +2060,115 @@ def _track_spans(cls: type) -> None:
     _wrap(cls, "end", end)
 
 
+# ---- pools.py: Records the work that jobs give to pools of threads. All jobs share such threads, and an idle one is no leftover.
+
+_POOL_LOOPS = ("worker", "_handle_workers", "_handle_tasks", "_handle_results")  # Those of multiprocessing.pool.
+
+
+def _as_job(job: Job, function: Callable[..., Any]) -> Callable[..., Any]:
+    """Returns function for a thread of a pool. During the call, that thread works for the job, and has its trace."""
+    is_cleanup, trace = bool(job.canceled), _current_trace()
+
+    def as_job(*args: Any, **kwargs: Any) -> Any:
+        with contextlib.ExitStack() as undo:
+            undo.callback(_current.reset, _current.set(job))
+            if trace:
+                context = sys.modules["opentelemetry.context"]
+                undo.callback(context.detach, context.attach(trace))
+            if not is_cleanup:
+                job._borrowed.add(threading.get_ident())
+                undo.callback(job._borrowed.discard, threading.get_ident())
+            return function(*args, **kwargs)
+
+    return as_job
+
+
+class _Call:
+    """A call that a job has given to a pool which has no future for it."""
+
+    def __init__(self, function: Any) -> None:
+        self._tandem_name = getattr(getattr(function, "func", function), "__qualname__", None)
+
+
+def _track_pool_of(thread: Any) -> None:
+    """If the thread serves a known pool, it marks it as shared, and records the work of that pool from now on.
+
+    Any other thread may be waiting for more of its job's work, however idle it looks.
+    """
+    kind, target = type(thread), getattr(thread, "_target", None)
+    if (kind.__module__, kind.__name__) == ("anyio._backends._asyncio", "WorkerThread"):  # Starlette uses these, too.
+        if isinstance(getattr(thread, "queue", None), queue.Queue):
+            _track_anyio(thread.queue)
+            thread._tandem_is_shared = True
+    elif getattr(target, "__module__", "") == "multiprocessing.pool" and getattr(target, "__name__", "") in _POOL_LOOPS:
+        _track_multiprocessing(sys.modules["multiprocessing.pool"])
+        if (job := current()) and getattr(target, "__name__") == "worker":
+            _track_initializer(job, thread)
+        thread._tandem_is_shared = True
+
+
+def _track_anyio(calls: Any) -> None:
+    """Records the calls in the queue of one thread of anyio. Their futures end at a cancel, while the calls go on."""
+    put, count = calls.put, calls.unfinished_tasks
+
+    def put_call(item: Any, *args: Any, **kwargs: Any) -> None:
+        nonlocal count
+        if (job := current()) and item is not None:  # None ends the thread.
+            function = item[1] if isinstance(item, tuple) and len(item) > 1 else None
+            if callable(function):
+                item = (item[0], _as_job(job, function), *item[2:])
+            number = count + 1  # The thread takes the calls in order, and says task_done after each.
+            job._adopt(_Call(function), lambda _: count - calls.unfinished_tasks < number)
+        put(item, *args, **kwargs)
+        count += 1  # Any earlier, the call would look done.
+
+    calls.put = put_call
+
+
+def _track_initializer(job: Job, thread: Any) -> None:
+    """Records the first call of a new thread of a ThreadPool."""
+    inbox, outbox, initializer, *rest = thread._args
+    if initializer:
+        ended, call = threading.Event(), _as_job(job, initializer)
+
+        def initialize(*args: Any) -> None:
+            try:
+                call(*args)
+            finally:
+                ended.set()
+
+        thread._args = (inbox, outbox, initialize, *rest)
+        job._adopt(_Call(initializer), lambda _: not ended.is_set())
+
+
+@functools.lru_cache(maxsize=None)
+def _track_multiprocessing(module: Any) -> None:
+    """Records the work that jobs give to a Pool or a ThreadPool. module is multiprocessing.pool."""
+
+    def may_work(pool: Any) -> bool:  # terminate ends processes, but lets each thread finish its call.
+        threads = {*pool._pool, pool._task_handler, pool._result_handler}
+        return pool._state != module.TERMINATE or not threads.isdisjoint(threading.enumerate())
+
+    def new_result(job: Job, init: Any, result: Any, pool: Any, /, *args: Any, **kwargs: Any) -> None:
+        init(result, pool, *args, **kwargs)
+        for name in "_callback", "_error_callback":
+            if callback := getattr(result, name, None):
+                setattr(result, name, _as_job(job, callback))
+        job._adopt(result, lambda r: r._job in pool._cache and may_work(pool))
+
+    def apply(job: Job, apply: Any, pool: Any, /, func: Any, *args: Any, **kwargs: Any) -> Any:
+        return apply(pool, _as_job(job, func), *args, **kwargs)
+
+    def generate(job: Job, generate: Any, pool: Any, number: int, func: Any, inputs: Any, /) -> Any:
+        tasks = generate(pool, number, _as_job(job, func) if isinstance(pool, module.ThreadPool) else func, inputs)
+        return iter(_as_job(job, functools.partial(next, tasks, None)), None)  # A thread of the pool reads the inputs.
+
+    for cls in module.ApplyResult, module.IMapIterator:
+        _wrap(cls, "__init__", new_result)
+    _wrap(module.ThreadPool, "apply_async", apply)
+    _wrap(module.Pool, "_guarded_task_generation", generate)  # All kinds of map use it.
+
+
 # ---- tracking.py: Records the threads, futures and processes that each job starts.
 
 # The daemon threads of these modules serve the whole program, although the first job that needs them starts them.
@@ -2085,7 +2194,8 @@ def _track_work() -> None:
         origin = getattr(thread, "_target", None) or type(thread)
         module = f"{getattr(origin, '__module__', '')}."
         # Executors share their threads among jobs. Their futures tell whose work they do.
-        if not module.startswith("concurrent.futures.") and not (thread.daemon and module.startswith(_HELPER_MODULES)):
+        is_shared = module.startswith("concurrent.futures.") or hasattr(thread, "_tandem_is_shared")
+        if not is_shared and not (thread.daemon and module.startswith(_HELPER_MODULES)):
             thread._tandem_job = job
             if trace := _current_trace():
                 thread._tandem_trace, job._has_traced_threads = type(trace)(trace), True  # A copy, for _leave_trace.
@@ -2102,43 +2212,38 @@ def _track_work() -> None:
         job._adopt(future, lambda f: not f.done())
 
     def submit(job: Job, submit: Any, executor: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
-        def as_job() -> Any:
-            _current.set(job)
-            if trace:
-                sys.modules["opentelemetry.context"].attach(trace)
-            if not is_cleanup:
-                job._borrowed.add(threading.get_ident())
-            try:
-                if is_awaited:  # fn is the method run of a context.
-                    fn.func(_awaited_thread.set, threading.get_ident())
-                return fn(*args, **kwargs)
-            finally:
-                job._borrowed.discard(threading.get_ident())
+        def call() -> Any:
+            if is_awaited:  # fn is the method run of a context.
+                fn.func(_awaited_thread.set, threading.get_ident())
+            return fn(*args, **kwargs)
 
-        is_cleanup, trace = bool(job.canceled), _current_trace()
         if type(executor).__name__ == "InterpreterPoolExecutor":  # It cannot take a closure.
             return submit(executor, fn, *args, **kwargs)
         is_to_thread = isinstance(fn, functools.partial) and getattr(fn.func, "__qualname__", "") == "Context.run"
         is_awaited = is_to_thread and _serves_only(job)
+        as_job = _as_job(job, call)
         future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
         future._tandem_name = getattr(fn.args[0] if is_to_thread and fn.args else fn, "__qualname__", None)
         return future
 
     _wrap(threading.Thread, "start", start_thread)
+    _notice_pools()
     _wrap(concurrent.futures.Future, "__init__", new_future)
     _wrap(concurrent.futures.ThreadPoolExecutor, "submit", submit)
 
 
-@functools.lru_cache(maxsize=None)
-def _track_pools(module: Any) -> None:
-    """Records the work that jobs give to a multiprocessing.Pool. module is multiprocessing.pool."""
+def _notice_pools() -> None:
+    """Looks at each thread, whoever starts it, because jobs also use the pools of setup and of other jobs."""
+    start = threading.Thread.start
 
-    def new_result(job: Job, init: Any, result: Any, pool: Any, /, *args: Any, **kwargs: Any) -> None:
-        init(result, pool, *args, **kwargs)
-        job._adopt(result, lambda r: r._job in pool._cache and pool._state != module.TERMINATE)
+    @functools.wraps(start)
+    def start_any(thread: threading.Thread) -> None:
+        _track_pool_of(thread)
+        start(thread)
 
-    for cls in module.ApplyResult, module.IMapIterator:
-        _wrap(cls, "__init__", new_result)
+    setattr(threading.Thread, "start", start_any)
+    for thread in threading.enumerate():
+        _track_pool_of(thread)
 
 
 def _end_feeders() -> None:
@@ -2400,8 +2505,6 @@ def _begin_job(job: Job, call: dict[str, Any]) -> None:
     if len(_users) > 1:
         _tag_children()
     _jobs[job.id] = job
-    if (pools := sys.modules.get("multiprocessing.pool")) and hasattr(pools, "ThreadPool"):  # It is fully imported.
-        _track_pools(pools)
     if call.get("endpoint") in _worker.are_async:
         _worker.post(functools.partial(_worker.context.copy().run, _start_task, job, call, None))
     elif _worker.concurrency == 1:

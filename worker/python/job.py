@@ -84,7 +84,7 @@ class Job:
         self._may_move: bool = get("may_move", False)  # A mismatch returns its run to the queue.
         self._is_plain: bool = get("plain", False)  # The argument only looks like a message of the package tandem.
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
-        self._borrowed: set[int] = set()  # The threads of executors that run what the job began before any cancel.
+        self._borrowed: set[int] = set()  # The threads of pools that run what the job began before any cancel.
         self._began = time.monotonic()
         self._earlier_threads = _raw_threads()
         self._lock = threading.Lock()  # Guards the messages, the progress, the credit and the waiters.

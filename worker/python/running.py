@@ -26,7 +26,7 @@ from .owners import _note_owner, _users
 from .processes import _helper_processes
 from .state import _worker
 from .tracing import _join_trace, _leave_trace
-from .tracking import _end_feeders, _track_pools
+from .tracking import _end_feeders
 
 
 def _begin_job(job: Job, call: dict[str, Any]) -> None:
@@ -35,8 +35,6 @@ def _begin_job(job: Job, call: dict[str, Any]) -> None:
     if len(_users) > 1:
         _tag_children()
     _jobs[job.id] = job
-    if (pools := sys.modules.get("multiprocessing.pool")) and hasattr(pools, "ThreadPool"):  # It is fully imported.
-        _track_pools(pools)
     if call.get("endpoint") in _worker.are_async:
         _worker.post(functools.partial(_worker.context.copy().run, _start_task, job, call, None))
     elif _worker.concurrency == 1:

@@ -11,8 +11,9 @@ import sys
 import threading
 from typing import Any
 
-from .job import Job, _current, _wrap
+from .job import Job, _wrap
 from .owners import _awaited_thread, _serves_only
+from .pools import _as_job, _track_pool_of
 from .tracing import _current_trace
 
 # The daemon threads of these modules serve the whole program, although the first job that needs them starts them.
@@ -38,7 +39,8 @@ def _track_work() -> None:
         origin = getattr(thread, "_target", None) or type(thread)
         module = f"{getattr(origin, '__module__', '')}."
         # Executors share their threads among jobs. Their futures tell whose work they do.
-        if not module.startswith("concurrent.futures.") and not (thread.daemon and module.startswith(_HELPER_MODULES)):
+        is_shared = module.startswith("concurrent.futures.") or hasattr(thread, "_tandem_is_shared")
+        if not is_shared and not (thread.daemon and module.startswith(_HELPER_MODULES)):
             thread._tandem_job = job
             if trace := _current_trace():
                 thread._tandem_trace, job._has_traced_threads = type(trace)(trace), True  # A copy, for _leave_trace.
@@ -55,43 +57,38 @@ def _track_work() -> None:
         job._adopt(future, lambda f: not f.done())
 
     def submit(job: Job, submit: Any, executor: Any, fn: Any, /, *args: Any, **kwargs: Any) -> Any:
-        def as_job() -> Any:
-            _current.set(job)
-            if trace:
-                sys.modules["opentelemetry.context"].attach(trace)
-            if not is_cleanup:
-                job._borrowed.add(threading.get_ident())
-            try:
-                if is_awaited:  # fn is the method run of a context.
-                    fn.func(_awaited_thread.set, threading.get_ident())
-                return fn(*args, **kwargs)
-            finally:
-                job._borrowed.discard(threading.get_ident())
+        def call() -> Any:
+            if is_awaited:  # fn is the method run of a context.
+                fn.func(_awaited_thread.set, threading.get_ident())
+            return fn(*args, **kwargs)
 
-        is_cleanup, trace = bool(job.canceled), _current_trace()
         if type(executor).__name__ == "InterpreterPoolExecutor":  # It cannot take a closure.
             return submit(executor, fn, *args, **kwargs)
         is_to_thread = isinstance(fn, functools.partial) and getattr(fn.func, "__qualname__", "") == "Context.run"
         is_awaited = is_to_thread and _serves_only(job)
+        as_job = _as_job(job, call)
         future = job._shielded(submit, executor, lambda: contextvars.copy_context().run(as_job))
         future._tandem_name = getattr(fn.args[0] if is_to_thread and fn.args else fn, "__qualname__", None)
         return future
 
     _wrap(threading.Thread, "start", start_thread)
+    _notice_pools()
     _wrap(concurrent.futures.Future, "__init__", new_future)
     _wrap(concurrent.futures.ThreadPoolExecutor, "submit", submit)
 
 
-@functools.lru_cache(maxsize=None)
-def _track_pools(module: Any) -> None:
-    """Records the work that jobs give to a multiprocessing.Pool. module is multiprocessing.pool."""
+def _notice_pools() -> None:
+    """Looks at each thread, whoever starts it, because jobs also use the pools of setup and of other jobs."""
+    start = threading.Thread.start
 
-    def new_result(job: Job, init: Any, result: Any, pool: Any, /, *args: Any, **kwargs: Any) -> None:
-        init(result, pool, *args, **kwargs)
-        job._adopt(result, lambda r: r._job in pool._cache and pool._state != module.TERMINATE)
+    @functools.wraps(start)
+    def start_any(thread: threading.Thread) -> None:
+        _track_pool_of(thread)
+        start(thread)
 
-    for cls in module.ApplyResult, module.IMapIterator:
-        _wrap(cls, "__init__", new_result)
+    setattr(threading.Thread, "start", start_any)
+    for thread in threading.enumerate():
+        _track_pool_of(thread)
 
 
 def _end_feeders() -> None:

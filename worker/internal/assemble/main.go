@@ -24,7 +24,7 @@ import (
 var order = []string{
 	"errors", "frames", "state", // What all others use.
 	"stacks", "processes", "risks", "waits", "stop", // Interrupting a handler.
-	"after", "job", "owners", "output", "child_output", "tracing", "tracking", // A job, and what belongs to it.
+	"after", "job", "owners", "output", "child_output", "tracing", "pools", "tracking", // A job, and what belongs to it.
 	"cancels", "exits", "running", "receiving", // The threads of a worker.
 	"debugging", "seeds", "fork_checks", "fork", "handlers", "serving", // Its start and end.
 }
