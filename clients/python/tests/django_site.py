@@ -21,6 +21,11 @@ app = tandem.App("site", workers=1, ladder={"ask": "2m"})
 tandem.django.setup(app)
 
 
+@app.function
+def no_task() -> None:
+    pass
+
+
 class Broken(Exception):
     pass
 

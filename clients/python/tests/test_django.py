@@ -32,7 +32,8 @@ def test_a_result_has_the_task_its_arguments_and_its_value(site):
     assert (result.task, result.args, result.kwargs) == (task, [[1, "é"]], kwargs)
     assert (result.return_value, result.attempts, result.errors) == ([[[1, "é"]], kwargs], 1, [])
     assert site.client.get_run(result).priority == 7
-    for id in tandem.new_id(), result.id[-8:], "":
+    assert site.echo.get_result(result.id.upper().replace("-", "")).id == result.id
+    for id in tandem.new_id(), result.id[-8:], "", site.no_task.queue().id:
         with pytest.raises(exceptions.TaskResultDoesNotExist):
             site.echo.get_result(id)
 

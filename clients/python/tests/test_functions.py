@@ -168,8 +168,6 @@ def test_runs(tmp_path):
     run = shop.crop.options(label="holiday").start(PHOTO)
     assert is_cropped(shop.crop.attach(run.id).result())
     assert run.status().label == "holiday"
-    with pytest.raises(ValueError, match="is of shop/crop"):
-        shop.size.attach(run.id).result()
     with pytest.raises(shop.OutOfStock):
         shop.fail.queue("stock").result()
     assert [item.label for item in shop.items.queue(2).stream()] == [b"", b"\xff"]

@@ -139,7 +139,7 @@ def mail_run(url, limit):
     @app.function
     def send() -> None: ...
 
-    return send.attach("x")
+    return send.attach("x")._started()  # As queue returns it.
 
 
 def read_output(client):

@@ -483,13 +483,19 @@ class AsyncClient(_Schedules):
         It keeps waiting while the cluster cannot be reached, and while the run is unknown.
         With tree, it also waits for all descendants. Run.tree then says how many runs have failed.
         """
+        return await self._wait(run, timeout, tree, None)
+
+    async def _wait(
+        self, run: HasId | str, timeout: Seconds | None, tree: bool, check: Callable[[Run], None] | None
+    ) -> Run:
+        """Is like wait. Before it waits, check gets the run, and may raise."""
         gateway, deadline = self._gateway.for_caller(), time.monotonic() + _wire.seconds(timeout)
         retry, scope = _outage.OutageRetry(gateway, deadline), _scope.current_visit()
         last_answer = deadline + min(_job.LATE, self._patience())
         while True:
             if scope and scope.is_closed:
                 raise scope.canceled(begun=True)
-            wait = min(WEB_POLL if scope else POLL, deadline - time.monotonic())
+            wait = 0 if check else min(WEB_POLL if scope else POLL, deadline - time.monotonic())
             path = _wire.path("runs", id_of(run), wait=_wire.duration(wait), tree=tree)
             try:
                 answer = await _outage.ask_once(gateway, path, last_answer, retry)
@@ -501,12 +507,16 @@ class AsyncClient(_Schedules):
             if answer is None:
                 continue
             run = parse_run(answer)
+            if check:
+                check(run)
             if run.tree.is_over if run.tree else run.is_over:
                 return run
             if time.monotonic() >= deadline:
                 why = "has descendants that go on" if run.is_over else f"is still {run.state}"
                 raise Timeout(f"run {run.id} {why}", code="wait", id=run.id)
-            await self._gateway.io.sleep(0.1)  # The answer comes at once if the run's node is silent.
+            if not check:
+                await self._gateway.io.sleep(0.1)  # The answer comes at once if the run's node is silent.
+            check = None
 
     def attach(
         self,

@@ -61,3 +61,7 @@ class Definition:
 
     def owns(self, run: Run) -> bool:
         return (run.actor, run.endpoint) == self.target
+
+    def may_attach(self, run: Run) -> bool:
+        """Reports whether attach finds the run."""
+        return self.owns(run)

@@ -13,7 +13,7 @@ from typing_extensions import Concatenate, ParamSpec, Self, Unpack
 from . import _preset
 from ._background import RunOptions, headers_of
 from ._cron import Cron, add_schedule, remove_schedule
-from ._errors import BadValue, Error, OutputLost
+from ._errors import BadValue, ConnectionLost, Error, OutputLost, Timeout, Unavailable
 from ._io import Work
 from ._io_blocking import complete
 from ._logs import Logs
@@ -187,17 +187,44 @@ class FunctionRun(Generic[R]):
     """A run of a function: it goes on without the program that has started it. Each method also has an aio."""
 
     def __init__(self, endpoint: Endpoint, id: str, options: Options | None = None) -> None:
+        from ._claim import Claim  # Most workers call nothing, and do without the client.
+
         self._endpoint = endpoint
         # The other options are about the start of a run.
         self._options = Options(on_behalf_of=options.on_behalf_of, logs=options.logs) if options else Options()
         self.id = id
         """The id that `attach`, `tandem wait` and `tandem cancel` take."""
+        self._claim: Claim | None = Claim(endpoint, id)  # It is None once the cluster has named or shown the run.
+        self._id = id  # As the cluster spells it, from then on.
 
     def __repr__(self) -> str:
         return f"<run {self.id} of {self._endpoint.name}>"
 
     def _caller(self, is_blocking: bool) -> Caller:
         return self._endpoint.caller(self._options, is_blocking)
+
+    def _started(self) -> Self:
+        """Notes that the id is the cluster's answer to a start, and needs no check."""
+        self._claim = None
+        return self
+
+    async def _find(self, caller: Caller, find: Callable[[str], Work[Run]]) -> Run:
+        """Returns what find returns for the id. It raises NotFound unless that is a run of the function."""
+        if not (claim := self._claim):
+            return await find(self._id)
+        run = await claim.prove(caller.client, find)
+        self._id, self._claim = run.id, None
+        return run
+
+    async def _checked_id(self, caller: Caller) -> str:
+        """Returns the id for a request that changes the run."""
+        if claim := self._claim:
+            await self._find(caller, lambda _: claim.glance(caller.client))
+        return self._id
+
+    def _wait(self, caller: Caller, timeout: Seconds | None, tree: bool) -> Work[Run]:
+        claim = self._claim
+        return self._find(caller, lambda id: caller.client._wait(id, timeout, tree, claim.check if claim else None))
 
     @property
     def result(self) -> Method[..., R]:
@@ -210,14 +237,19 @@ class FunctionRun(Generic[R]):
     @property
     def status(self) -> Method[[], Run]:
         """status() returns what is known about the run now."""
-        return Method(lambda is_blocking: self._caller(is_blocking).client.get_run(self.id))
+
+        def status(is_blocking: bool) -> Work[Run]:
+            caller = self._caller(is_blocking)
+            return self._find(caller, caller.client.get_run)
+
+        return Method(status)
 
     @property
     def wait(self) -> Method[..., Run]:
         """wait(timeout=None, tree=False) waits for the end of the run, or of its whole tree, however that ends."""
 
         def wait(is_blocking: bool, timeout: Seconds | None = None, *, tree: bool = False) -> Work[Run]:
-            return self._caller(is_blocking).client.wait(self.id, timeout=timeout, tree=tree)
+            return self._wait(self._caller(is_blocking), timeout, tree)
 
         return Method(wait)
 
@@ -226,15 +258,26 @@ class FunctionRun(Generic[R]):
         """retry() queues the job of an ended run again, and returns the new run."""
 
         async def retry(is_blocking: bool) -> FunctionRun[R]:
-            repeat = await self._caller(is_blocking).client.retry(self.id)
-            return FunctionRun(self._endpoint, repeat.id, self._options)
+            caller = self._caller(is_blocking)
+            repeat = await caller.client.retry(await self._checked_id(caller))
+            return FunctionRun[R](self._endpoint, repeat.id, self._options)._started()
 
         return Method(retry)
 
     @property
     def cancel(self) -> Method[..., Stopped]:
         """cancel(reason="", kill=False, tree=False, chain=False) cancels the run, its tree or its chain, and waits."""
-        return Method(lambda is_blocking, *a, **k: self._caller(is_blocking).client.cancel(self.id, *a, **k))
+
+        async def cancel(is_blocking: bool, *args: Any, **kwargs: Any) -> Stopped:
+            caller = self._caller(is_blocking)
+            try:
+                id = await self._checked_id(caller)
+            except (ConnectionLost, Timeout, Unavailable) as error:
+                error.begun, error.hint = False, f"the cancel is not stored; {error.hint or 'cancel again later'}"
+                raise
+            return await caller.client.cancel(id, *args, **kwargs)
+
+        return Method(cancel)
 
     def stream(self) -> Values[R]:
         """Returns the values of a generator, from the first one on. Leaving them cancels nothing."""
@@ -243,8 +286,8 @@ class FunctionRun(Generic[R]):
             caller = self._caller(is_blocking)
 
             async def attach() -> tuple[Any, bool | None]:
-                is_exact = self._is_exact(await caller.client._find_run(self.id))
-                job = caller.client.attach(self.id, logs=self._options.logs or False)
+                is_exact = self._is_exact(await self._find(caller, caller.client._find_run))
+                job = caller.client.attach(self._id, logs=self._options.logs or False)
                 return await job.__aenter__(), is_exact
 
             return _Stream(caller, attach)
@@ -255,7 +298,7 @@ class FunctionRun(Generic[R]):
         if awaited := _awaited_without_calls(self.id):
             return awaited[0]
         caller = self._caller(is_blocking)
-        return await self._read(caller, await caller.client.wait(self.id, timeout=timeout), timeout is None)
+        return await self._read(caller, await self._wait(caller, timeout, False), timeout is None)
 
     def _result_of(self, run: Run) -> Any:
         """Returns the result of a run that is known to be over, without a wait that would outlast an outage."""
@@ -264,7 +307,7 @@ class FunctionRun(Generic[R]):
     async def _read(self, caller: Caller, run: Run, is_patient: bool) -> Any:
         is_exact, message = self._is_exact(run), run.result
         if run.state != "ok" or run.result_gone:  # Only the end of its output has the whole error.
-            message = await caller.restoring(_end_of(caller.client.attach(self.id, tail=0, follow=is_patient)))
+            message = await caller.restoring(_end_of(caller.client.attach(run.id, tail=0, follow=is_patient)))
             if run.state != "ok":
                 raise OutputLost(f"run {run.id} has ended as {run.state}: {run.reason}", code="result-gone", id=run.id)
         signature = self._endpoint.signature
@@ -369,7 +412,10 @@ class _Remote(Generic[P, R]):
         return self._endpoint.caller(self._options, is_blocking)
 
     def attach(self, id: str) -> FunctionRun[R]:
-        """Returns the run of this function that has the id."""
+        """Returns the run of this function that has the whole id. It sends nothing, and the id may come from a user.
+
+        For any other id, each method of the run raises NotFound. The method of an entity finds only runs of its key.
+        """
         return FunctionRun(self._endpoint, id, self._options)
 
     def schema(self) -> dict[str, Any]:
@@ -384,7 +430,7 @@ class _Remote(Generic[P, R]):
         options = self._options
         if queue and (wait := self._endpoint.defaults.get("deploy_wait")):  # Old workers may not declare it.
             options = options._replace(background={"deploy_wait": wait, **options.background})
-        return self.attach(await self._endpoint.caller(options, is_blocking).start(message, queue))
+        return self.attach(await self._endpoint.caller(options, is_blocking).start(message, queue))._started()
 
 
 class Function(_Remote[P, R], Generic[P, R, L]):

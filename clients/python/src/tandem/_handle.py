@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
+import hashlib
 import re
 import threading
 from collections.abc import Awaitable, Callable
@@ -128,6 +130,17 @@ class _KeyEndpoint(Endpoint):
 
     def owns(self, run: Run) -> bool:
         return run.endpoint == self.name and run.actor.startswith(entity(self.key.kind.name, ""))  # It has an owner.
+
+    def may_attach(self, run: Run) -> bool:
+        kind, key = self.key.kind, self.key.text
+        keys = [key] if kind.pool["shared_keys"] else [key, f"{run.by.partition('/')[0]}/{key}"]  # With its owner.
+        return self.owns(run) and any(_is_name_of(run.actor, entity(kind.name, each)) for each in keys)
+
+
+def _is_name_of(name: str, address: str) -> bool:
+    """Reports whether the entity with that address has the name. A long one is cut, and ends in a hash of the whole."""
+    digest = base64.urlsafe_b64encode(hashlib.sha256(address.encode()).digest()).rstrip(b"=").decode()
+    return name == address or name.endswith("%%" + digest)
 
 
 class _KeyCaller(Caller):

@@ -8,16 +8,17 @@ In mysite/work.py, which `tandem start mysite.work:app` runs:
     app = tandem.App("mysite", owner="mysite")  # The owner is the name in the site's token.
     tandem.django.setup(app)
 
-The id of a TaskResult is that of its run, so `tandem.Client().cancel(result.id, tree=True)` stops a task.
+The id of a TaskResult is that of its run, so `tandem.Client().cancel(result.id, tree=True)` stops a task. A Client
+reaches any run, also by a part of its id. So pass an id from a browser to the task's `get_result` first.
 """
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import dataclasses
 import functools
 import inspect
-import uuid
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
@@ -185,19 +186,12 @@ class Backend(BaseTaskBackend):
 
     def _find_run(self, id: str) -> tuple[Run, Any]:
         """Returns the run of a task, and the function of the app that has it."""
-        try:
-            id = str(uuid.UUID(str(id)))  # The cluster would also take a part of an id, which is easy to guess.
-        except ValueError:
-            raise TaskResultDoesNotExist(id) from None
         paths = self.options.get("app")
         for queue in paths if isinstance(paths, Mapping) else ["default"]:
-            try:
-                run = self._function(queue, PLAIN).attach(id).status()
-            except NotFound:
-                continue
-            function = self._function(queue, ASYNC if run.endpoint == ASYNC else PLAIN)
-            if function.options()._endpoint.owns(run):
-                return run, function
+            for name in PLAIN, ASYNC:
+                function = self._function(queue, name)
+                with contextlib.suppress(NotFound):
+                    return function.attach(id).status(), function
         raise TaskResultDoesNotExist(id)
 
 
