@@ -30,7 +30,7 @@ var typeScriptLayers = []clientLayer{
 	{"base", "errors iterators json loss middleware offline page parent platform streams upload waiting"},
 	{"files", "changes decide folder manifest patterns tar"},
 	{"gateway", "connection frames gateway https outage pin route saved search token trace trust undici user"},
-	{"jobs", "batches input job map programs queue repeat runs schedules start typed work"},
+	{"jobs", "batches find input job map programs queue repeat runs schedules start typed work"},
 	{"entry", "client disk index testing"},
 }
 

@@ -1,5 +1,6 @@
 import * as batches from "./batches.js";
 import { BadRequest, type Completed, type Exit } from "./errors.js";
+import { findRun } from "./find.js";
 import { Gateway } from "./gateway.js";
 import type { CancelOptions, Job, Output } from "./job.js";
 import { Manifest } from "./manifest.js";
@@ -222,6 +223,14 @@ export class Client {
     return gateway.json({ method: "GET", path: ["runs", idOf(run)], signal: options.signal, deadline: gateway.briefDeadline() });
   }
 
+  /**
+   * Is like `getRun`, but finds only a run of `target`, by its whole id. Any other id throws NotFound. The other methods
+   * reach any run, also by a part of its id, so pass an id from a browser to this one first.
+   */
+  async findRun<Result = unknown>(target: Target, id: string, options: { signal?: AbortSignal } = {}): Promise<runs.Run<Result>> {
+    return await findRun(this.#gateway(), target, id, options.signal) as runs.Run<Result>;
+  }
+
   /** Returns a run when it is over, however it has ended. */
   async wait<Result = unknown>(run: RunID, options: runs.WaitOptions = {}): Promise<runs.Run<Result>> {
     return runs.wait(this.#gateway(), idOf(run), this.#parent(), options);
@@ -345,7 +354,7 @@ async function call<Result>(
  * object that its worker passes to `serve`. The methods work like those of `Client`.
  */
 export interface TypedClient<Pools>
-  extends Omit<Client, "call" | "stream" | "map" | "start" | "getRun" | "wait" | "attach" | "retry" | "addSchedule"> {
+  extends Omit<Client, "call" | "stream" | "map" | "start" | "getRun" | "findRun" | "wait" | "attach" | "retry" | "addSchedule"> {
   call<Name extends Names<Pools, false>>(
     target: Name,
     ...rest: ArgumentAnd<ArgumentOf<Pools, Name>, CallOptions>
@@ -374,7 +383,9 @@ export interface TypedClient<Pools>
 
   getRun<Name extends Names<Pools> = never>(run: RunOf<Name>, options?: { signal?: AbortSignal }): Promise<TypedRun<Pools, Name>>;
 
-  /** A run from `start` knows its endpoint. With only an id, name the endpoint: `wait<"images/resize">(id)`. */
+  findRun<Name extends Names<Pools>>(target: Name, id: string, options?: { signal?: AbortSignal }): Promise<TypedRun<Pools, Name>>;
+
+  /** A run from `start` or `findRun` knows its endpoint. `wait<"images/resize">(id)` names it only for the compiler. */
   wait<Name extends Names<Pools> = never>(run: RunOf<Name>, options?: runs.WaitOptions): Promise<TypedRun<Pools, Name>>;
 
   attach<Name extends Names<Pools> = never>(

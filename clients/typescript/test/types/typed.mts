@@ -71,6 +71,9 @@ typeOf((await client.wait(id)).result).is<unknown>();
 typeOf((await client.wait(await client.startExec("sh"))).result).is<unknown>();
 typeOf((await client.wait<"demo/copy">(id)).result).is<string | undefined>();
 await client.cancel(run);
+typeOf((await client.wait(await client.findRun("demo/count", id))).result).is<string | undefined>();
+// @ts-expect-error: no such endpoint
+await client.findRun("demo/cont", id);
 // @ts-expect-error: wrong argument
 await client.start("demo/square", "2");
 // @ts-expect-error: the run of another endpoint
