@@ -38,6 +38,7 @@ const inputBody = "body"
 type Options struct {
 	Input     string `query:"input" enum:"body" doc:"The body is the input stream of the work, and may have any size: lines of JSON for an endpoint if its type is application/x-ndjson, and otherwise bytes."`
 	Key       string `header:"Idempotency-Key" maxLength:"255" doc:"Each owner has keys of their own. A call that is repeated with the same key within an hour after its end runs nothing and gets the first answer again, unless it is certain that the work had not begun. Not for endpoints that stream, unless they start a run. The key of a run holds at every gateway, for 24 hours."`
+	Digest    string `header:"X-Tandem-Argument-Digest" maxLength:"128" doc:"A hash of the argument, for a client that sends sets as lists. A request with the same key or id and the same digest is a repeat, even if its body differs."`
 	Prefer    string `header:"Prefer" doc:"wait=10 gives the work 10 seconds. Of this and the next two headers, the shortest time counts. respond-async starts a run, and answers with 202 as soon as the work has begun; wait is then ignored."`
 	Timeout   string `header:"X-Request-Timeout" doc:"How long the work may take, like 2.5s."`
 	GRPC      string `header:"Grpc-Timeout" doc:"How long the work may take, in the format of gRPC: 500m is 500 ms."`

@@ -62,7 +62,7 @@ func TestLongRetry_finishesWhatADeadRequestHasBegun(t *testing.T) {
 	w.detach("double", "-1", inBatch(identity.New(), "night", "alice")...)
 	old, next := w.awaitCounts("night", "1 error", as("alice")).Run, identity.New()
 	var spec job.Spec
-	spec.SetKey("alice", "\x00repeat "+old.String(), sha256.Sum256(old[:]))
+	spec.SetKey("alice", "\x00repeat "+old.String(), [][32]byte{sha256.Sum256(old[:])})
 	if _, err := w.far.Journal().ClaimKey(t.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: next, Owner: "alice"}); err != nil {
 		t.Fatal(err)
 	}

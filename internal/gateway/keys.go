@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"crypto/sha256"
 	"errors"
 	"net/http"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/budget"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -17,8 +17,8 @@ import (
 const maxKeyBytes = 64 << 20
 
 // once returns the stored answer for an Idempotency-Key. If there is none, it calls run and stores its answer, unless
-// it is certain that the work has not begun. request is the hash from readArgument.
-func (g *Gateway) once(id ownedKey, request [sha256.Size]byte, run func() (a *answer, mayHaveRun bool)) *answer {
+// it is certain that the work has not begun. request is from readArgument.
+func (g *Gateway) once(id ownedKey, request queue.RequestHashes, run func() (a *answer, mayHaveRun bool)) *answer {
 	first, err := g.keys.Begin(id, request, time.Now())
 	switch {
 	case errors.Is(err, errKeyReused):

@@ -121,7 +121,7 @@ func TestKeys_areBounded(t *testing.T) {
 		g := &Gateway{keys: keyTable{Max: 2, MaxBytes: 4}}
 		// try returns the code of the answer, or "ran" if the work has run. That calls meanwhile.
 		try := func(key, result string, meanwhile func()) (code string) {
-			a := g.once(ownedKey{Text: key}, [32]byte{}, func() (*answer, bool) {
+			a := g.once(ownedKey{Text: key}, [][32]byte{{}}, func() (*answer, bool) {
 				code = "ran"
 				meanwhile()
 				return &answer{body: []byte(result)}, true

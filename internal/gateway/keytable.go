@@ -2,12 +2,12 @@ package gateway
 
 import (
 	"container/list"
-	"crypto/sha256"
 	"errors"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 // keyTTL is how long an answer is kept after the end of its request.
@@ -45,22 +45,22 @@ type keyUsage struct{ count, bytes int }
 // A keyAttempt is a request with a key.
 type keyAttempt struct {
 	key     ownedKey
-	request [sha256.Size]byte // hash of the request
-	at      time.Time         // when the request ended, or else when it began
-	answer  *answer           // nil while the request runs
+	request queue.RequestHashes
+	at      time.Time // when the request ended, or else when it began
+	answer  *answer   // nil while the request runs
 	size    int
 }
 
 // Begin returns the stored answer for id. If there is none, it returns nil; the caller then runs the request and calls
 // End.
-func (k *keyTable) Begin(id ownedKey, request [sha256.Size]byte, now time.Time) (*answer, error) {
+func (k *keyTable) Begin(id ownedKey, request queue.RequestHashes, now time.Time) (*answer, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.expire(now)
 	if e, ok := k.all[id]; ok {
 		a := e.Value.(*keyAttempt)
 		switch {
-		case a.request != request:
+		case !a.request.Matches(request):
 			return nil, errKeyReused
 		case a.answer == nil:
 			return nil, errKeyRunning
@@ -159,11 +159,11 @@ func (k *keyTable) add(owner string, count, bytes int) {
 }
 
 // Kept returns the answer that is kept for a key, or nil.
-func (k *keyTable) Kept(id ownedKey, request [sha256.Size]byte, now time.Time) *answer {
+func (k *keyTable) Kept(id ownedKey, request queue.RequestHashes, now time.Time) *answer {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.expire(now)
-	if e, ok := k.all[id]; ok && e.Value.(*keyAttempt).request == request {
+	if e, ok := k.all[id]; ok && e.Value.(*keyAttempt).request.Matches(request) {
 		return e.Value.(*keyAttempt).answer
 	}
 	return nil

@@ -12,7 +12,7 @@ func TestKeyTable_theHourCountsFromTheEnd(t *testing.T) {
 	long, short := ownedKey{Text: "long"}, ownedKey{Text: "short"}
 	want := func(id ownedKey, after time.Duration, isKept bool, failure error) {
 		t.Helper()
-		if a, err := k.Begin(id, [32]byte{}, start.Add(after)); (a != nil) != isKept || !errors.Is(err, failure) {
+		if a, err := k.Begin(id, [][32]byte{{}}, start.Add(after)); (a != nil) != isKept || !errors.Is(err, failure) {
 			t.Fatalf("Begin(%s) after %v = %v, %v; want an answer: %t, %v", id.Text, after, a, err, isKept, failure)
 		}
 	}

@@ -99,7 +99,7 @@ func (g *Gateway) queueFor(ctx context.Context, r *api.NewRun) *answer {
 	if err := b.Take(r.Body, g.cfg.MaxBody, costRun); err != nil {
 		return refusal(err)
 	}
-	request := in.hash(keyOwner(ctx), query, b.Data)
+	request := in.hashes(keyOwner(ctx), query, b.Data, true)
 	s.work = job.Work{Actor: r.Actor, Spec: r.Spec}
 	if in.program == nil {
 		if err := b.takeJSON(); err != nil {

@@ -68,7 +68,7 @@ func TestOrder_leavesTheHashOfOtherRequests(t *testing.T) {
 	defer b.Free()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/exec/sh?arg=a&ordered=true", strings.NewReader("null"))
 	got, err := b.readArgument(httptest.NewRecorder(), r, in, 1<<20)
-	if want := sha256.Sum256([]byte(`"sh" "" "application/json" true program "arg=a" null`)); err != nil || got != want {
+	if want := sha256.Sum256([]byte(`"sh" "" "application/json" true program "arg=a" null`)); err != nil || got[0] != want {
 		t.Errorf("the hash is %x, %v, want %x", got, err, want)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,9 +16,9 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
-	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -180,9 +179,9 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	return a
 }
 
-// readRequest reads the argument of a request into b, and prepares the input if that is its body. It returns the hash
+// readRequest reads the argument of a request into b, and prepares the input if that is its body. It returns the hashes
 // from readArgument.
-func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body, maxMessage int) (request [sha256.Size]byte, err error) {
+func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body, maxMessage int) (request queue.RequestHashes, err error) {
 	query, err := url.ParseQuery(r.URL.RawQuery) // r.URL.Query would drop what it cannot read.
 	if err != nil && (in.program != nil || in.Input != "") {
 		return request, web.Problemf(http.StatusBadRequest, "invalid", "the query: %.200v", err).WithHint("percent-encode its values: %3B for ; and %25 for %")
@@ -217,9 +216,9 @@ func (g *Gateway) readRequest(to *reply, r *http.Request, in *runInput, b *body,
 	return request, err
 }
 
-// readArgument reads the argument of a request into b. If the request has a key or an id, it also returns a hash of
+// readArgument reads the argument of a request into b. If the request has a key or an id, it also returns the hashes of
 // all that must be the same when the request is repeated. maxMessage is the size of the largest message of the cluster.
-func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput, maxMessage int) (request [sha256.Size]byte, err error) {
+func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput, maxMessage int) (request queue.RequestHashes, err error) {
 	limit, cost := b.g.cfg.MaxBody, int64(costJSON)
 	if isBinary(in.Type) { // The body becomes the message. JSON, in contrast, may shrink when encoded.
 		limit = min(limit, int64(maxMessage))
@@ -236,7 +235,8 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		return request, err
 	}
 	if in.Key != "" || in.mode.Run != (identity.UUID{}) {
-		request = in.hash(keyOwner(r.Context()), r.URL.Query(), b.Data)
+		_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // An invalid type declares nothing.
+		request = in.hashes(keyOwner(r.Context()), r.URL.Query(), b.Data, parameters["format"] == "go")
 	}
 	switch in.Type {
 	case web.Bytes: // Bytes are passed on as they are.
@@ -256,31 +256,6 @@ func (b *body) takeJSON() (err error) {
 		return upload.NotJSON(err)
 	}
 	return nil
-}
-
-// hash returns a hash of all that must be the same when owner repeats the request. Only that of a program needs its query,
-// which hash changes.
-func (in *runInput) hash(owner string, query url.Values, body []byte) (request [sha256.Size]byte) {
-	hash := sha256.New()
-	// A write to a hash never fails.
-	if in.Key == "" { // Unlike keys, ids are common to all owners.
-		_, _ = fmt.Fprintf(hash, "owner %q ", owner)
-	}
-	_, _ = fmt.Fprintf(hash, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.mode.Unattended > 0)
-	if in.program != nil {
-		query.Del(api.ParamOrdered)
-		query.Del(api.ParamBackground)
-		query.Del(api.ParamExtras)
-		query.Del(api.ParamCall)
-		query.Del(api.ParamRun)
-		query.Del(api.ParamFresh)
-		query.Del(api.ParamLostAfter)
-		_, _ = fmt.Fprintf(hash, "program %q ", query.Encode())
-	}
-	in.mode.AddTo(hash)
-	_, _ = hash.Write(body)
-	hash.Sum(request[:0])
-	return request
 }
 
 // work describes the job of in. arg is its argument, and timeout may be zero.

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
@@ -39,9 +40,9 @@ func (g *Gateway) beginStart(ctx context.Context, in *runInput, client string) (
 	return &start{g: g, node: n, j: j, in: in}, err
 }
 
-// once calls begin to start the run, unless its key or its id has one. request is the result of [runInput.hash]. begin
+// once calls begin to start the run, unless its key or its id has one. request is the result of [runInput.hashes]. begin
 // reports whether its answer is final; see answerStart.
-func (s *start) once(request journal.Hash, begin func() (*answer, bool)) *answer {
+func (s *start) once(request queue.RequestHashes, begin func() (*answer, bool)) *answer {
 	in, ctx := s.in, s.j.Context()
 	if in.Key != "" {
 		s.work.SetKey(keyOwner(ctx), in.Key, request)
@@ -83,7 +84,7 @@ func (s *start) findOrStart(ctx context.Context, begin func() (*answer, bool)) *
 	if key.Text == "" {
 		key.Run = s.in.mode.Run
 	}
-	first := s.g.keys.Kept(key, s.work.Request, time.Now())
+	first := s.g.keys.Kept(key, s.work.Hashes(), time.Now())
 	run, ok, err := runs.Starter{Node: s.node}.Repeated(ctx, s.in.Name, s.work.Spec)
 	if err != nil {
 		return failure(api.ExplainStart(err))
@@ -93,7 +94,7 @@ func (s *start) findOrStart(ctx context.Context, begin func() (*answer, bool)) *
 	if ok && !startFailed {
 		return &answer{run: &run, isReplay: true}
 	}
-	a := s.g.once(key, s.work.Request, begin)
+	a := s.g.once(key, s.work.Hashes(), begin)
 	if a.run == nil {
 		return a
 	}

@@ -36,9 +36,10 @@ type Spec struct {
 	Kill       bool          `cbor:",omitempty"` // The timeout is a [cluster.Kill].
 	Batch      identity.UUID `cbor:",omitzero"`  // Runs of one batch are listed and canceled together.
 	AtOnce     int           `cbor:",omitempty"` // How many runs of its Batch may work at once. Zero sets no limit.
-	// Key and Request are set by [Spec.SetKey].
-	Key     journal.Hash `cbor:",omitzero"`
-	Request journal.Hash `cbor:",omitzero"`
+	// Key, Request and Aliases are set by [Spec.SetKey]. Managers of release 0.6.0 refuse Aliases.
+	Key     journal.Hash  `cbor:",omitzero"`
+	Request journal.Hash  `cbor:",omitzero"`
+	Aliases queue.Aliases `cbor:",omitempty"`
 	// Repeats is the earlier run of the batch whose job this one does again.
 	Repeats identity.UUID `cbor:",omitzero"`
 	// Parent is the run or job that starts this one. If that is no run, Ancestors has the jobs above it, up to the
@@ -59,12 +60,15 @@ type Inputs struct {
 	HasSucceeded bool          `json:"ok,omitempty"` // Otherwise its end is not known.
 }
 
-// SetKey makes s start at most one run in the cluster for this key of this owner. request is a hash of all that must be
+// SetKey makes s start at most one run in the cluster for this key of this owner. request covers all that must be
 // the same when the request is repeated.
-func (s *Spec) SetKey(owner, key string, request journal.Hash) {
+func (s *Spec) SetKey(owner, key string, request queue.RequestHashes) {
 	s.Key = sha256.Sum256(fmt.Appendf(nil, "%q %q", owner, key))
-	s.Request = request
+	s.Request, s.Aliases = request.Split()
 }
+
+// Hashes returns those of the request that has given s its key or its id.
+func (s *Spec) Hashes() queue.RequestHashes { return queue.JoinHashes(s.Request, s.Aliases) }
 
 // Plan returns what the queue needs of the options of s, or nil if s has none of that.
 func (s *Spec) Plan() *queue.Plan {

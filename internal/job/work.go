@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/large"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 // DefaultEndpoint is the endpoint of a pool of programs, unless its settings name another.
@@ -57,10 +57,10 @@ type Work struct {
 	Start func(ctx context.Context, p *cluster.Portal, spec Spec) error
 }
 
-// SetID makes it safe to repeat the start of the run id. request is a hash of the owner and of all else that must be
+// SetID makes it safe to repeat the start of the run id. request covers the owner and all else that must be
 // the same in a repetition.
-func (w *Work) SetID(id identity.UUID, request journal.Hash, isQueued bool) {
-	w.Request = request
+func (w *Work) SetID(id identity.UUID, request queue.RequestHashes, isQueued bool) {
+	w.Request, w.Aliases = request.Split()
 	// The queue accepts an id only once. Runs that bypass it need an idempotency key.
 	if !isQueued || w.BypassesQueue(w.Actor) {
 		w.Key = sha256.Sum256([]byte(id.String()))

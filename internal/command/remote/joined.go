@@ -135,7 +135,7 @@ func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
 		if err := e.announce(id); err != nil {
 			return job.Ended(w.Spec, err, false)
 		}
-		w.SetID(id, e.requestHash(), true)
+		w.SetID(id, e.requestHashes(), true)
 		e.run, end = c.runs.Starter().QueueJob(ctx, w)
 		return end
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -29,12 +30,7 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 	if spec.BypassesQueue(t.Actor) { // Queue promises a stored run. This option needs the queue, and changes nothing else.
 		spec.Retries = new(0)
 	}
-	var run journal.Run
-	if t.local != nil {
-		run, err = t.local.Queue(ctx, client.NewRun(t.Sender, t.Actor, t.Run, t.key(), spec))
-	} else {
-		run, err = t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
-	}
+	run, err := t.start(ctx, spec)
 	if err == nil && run.ID != t.Run && !t.isFor(run.By, run.Actor.Name, run.Endpoint) { // Its result may have another type.
 		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"
 		return runapi.Fail(runapi.Misuse, text, run.ID, run.Actor.Name, run.Endpoint), nil
@@ -46,6 +42,23 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 	}
 	a.Run = run.ID
 	return a, err
+}
+
+// start sends the request that queues the run.
+func (t *try) start(ctx context.Context, spec job.Spec) (journal.Run, error) {
+	if t.local != nil {
+		return t.local.Queue(ctx, client.NewRun(t.Sender, t.Actor, t.Run, t.key(), spec))
+	}
+	run, err := t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
+	if !hasCode(err, api.CodeIDReused) && !hasCode(err, api.CodeKeyReused) {
+		return run, err
+	}
+	// A gateway of release 0.6.0 compares bytes, and the first request may be from that release, which has written 10.0 as 10.
+	if earlier := meaning.TrimFloats(spec.Arg); len(earlier) < len(spec.Arg) {
+		spec.Arg = earlier
+		return t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
+	}
+	return run, err
 }
 
 // runSpec returns the work of the request with its options. It checks those, because a gateway's errors name headers.

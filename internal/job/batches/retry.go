@@ -419,7 +419,7 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 		spec.Unattended = runs.Forever
 	}
 	// Clients send their keys in HTTP headers, which cannot have a zero byte, so no key collides with this one.
-	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), sha256.Sum256(old.ID[:]))
+	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), queue.RequestHashes{sha256.Sum256(old.ID[:])})
 	ctx = x.client.Node.As(ctx, old.By, id)
 	run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
 	// The queue refuses children of a canceled parent. That cancel was not aimed at this retry, so the parent is

@@ -134,10 +134,20 @@ func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none
 	}
 	list, _ := w.starter.client().List(ctx, journal.RunQuery{ID: holder.Run.String(), Limit: 1}) // After an error, the next try asks again.
 	isListed, isLate := len(list.Runs) > 0, time.Now().After(w.deadline)
+	isSame := holder.Request == w.spec.Request
+	if isListed && !isSame && len(w.spec.Aliases) > 0 { // Only the record has the aliases of the first request.
+		record, err := w.starter.Node.Journal().FindRecord(ctx, holder.Run)
+		isSame = w.spec.Hashes().Matches(append(queue.HashesOf(&record), holder.Request))
+		isUnread := err != nil && !errors.Is(err, journal.ErrNoHistory)
+		isInDoubt := isUnread || record.Partial && !isLate // The node's report may still be on its way.
+		if !isSame && isInDoubt {
+			return none, !isLate && ctx.Err() == nil, ErrKeyBusy
+		}
+	}
 	switch {
 	// The key was reserved for a different request. That is final only once its run exists or the time is up, because
 	// the holder may still release the key.
-	case holder.Request != w.spec.Request && (isLate || isListed):
+	case !isSame && (isLate || isListed):
 		return none, false, ErrKeyReused
 	// Share makes a wait for the calling job's descendants include the existing run.
 	case isListed:

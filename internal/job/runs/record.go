@@ -116,6 +116,9 @@ func RecordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spe
 	}}
 	// Copy the references to other runs, such as the parent and the run to wait for.
 	spec.Relate(&record.Run)
+	if isPrivate || spec.Size() > journal.MaxRecordArgs {
+		record.Options = leanOptionsOf(spec)
+	}
 	if isPrivate {
 		return record
 	}

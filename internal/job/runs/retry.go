@@ -41,7 +41,8 @@ type options struct {
 	Env       []string `json:"env,omitempty"` // Only the names.
 	Dir       []byte   `json:"dir,omitempty"` // Only if it is not UTF-8, which the JSON of the arguments cannot hold.
 
-	Trace journal.TraceID `json:"trace,omitzero"` // See [SetTrace].
+	Trace   journal.TraceID `json:"trace,omitzero"`    // See [SetTrace].
+	Aliases queue.Aliases   `json:"aliases,omitempty"` // See [queue.HashesOf].
 }
 
 // maxOptions is the size of the largest options that a record has.
@@ -52,7 +53,7 @@ const maxOptions = 4 << 10
 func optionsOf(s *job.Spec) []byte {
 	o := options{
 		Options: s.Options, Unattended: s.Unattended, Kill: s.Kill, AtOnce: s.AtOnce, NoInput: s.NoInput,
-		Inputs: s.Inputs, HideResults: s.HideResults,
+		Inputs: s.Inputs, HideResults: s.HideResults, Aliases: s.Aliases,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -69,6 +70,18 @@ func optionsOf(s *job.Spec) []byte {
 		return data
 	}
 	return nil
+}
+
+// leanOptionsOf returns the options for a record without arguments. It needs them only for the aliases of its request.
+// Whoever finds options also believes what they say about the run's wait.
+func leanOptionsOf(s *job.Spec) []byte {
+	if len(s.Aliases) == 0 {
+		return nil
+	}
+	o := options{Aliases: s.Aliases, HideResults: s.HideResults}
+	o.AfterTree = s.AfterTree
+	data, _ := json.Marshal(o) // All of its types can be encoded.
+	return data
 }
 
 // NoteInput updates the options in record just before its run gets the input in. Input is not stored, so a later rerun

@@ -24,7 +24,8 @@ func failedRecord(spec *job.Spec) journal.RunRecord {
 func TestSpecOf_givesTheSameRequest(t *testing.T) {
 	t.Parallel()
 	// A repeated run needs no AfterList, which the store has under After, and no Reach, because it replaces nothing.
-	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[runopt.Options]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 45 {
+	// It is a request of its own, so it has no Aliases.
+	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[runopt.Options]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 46 {
 		t.Errorf("a request has %d fields now; see to it that a repeated run gets the new ones", n)
 	}
 	env := map[string]string{"KEY": "hunter2", "EMPTY": ""}

@@ -88,14 +88,15 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	// WithLateMessages accepts an answer that arrives after ctx was canceled, so that a run that has started is still
 	// returned.
 	manager := s.Node.Service(node, Service).WithLateMessages()
-	// The call needs an id of its own, because me.UUID is that of the run.
-	calling := s.Node.As(ctx, me.Name, identity.New())
-	// With an idempotency key, the manager must claim the key first, which StartOnce does.
-	if spec.Key == (journal.Hash{}) {
-		started.Run, err = StartRun.Call(calling, manager, request)
-	} else {
-		started, err = StartOnce.Call(calling, manager, request)
-	}
+	err = s.askManager(ctx, manager, request, func(calling context.Context, request StartRequest) (err error) {
+		// With an idempotency key, the manager must claim the key first, which StartOnce does.
+		if spec.Key == (journal.Hash{}) {
+			started.Run, err = StartRun.Call(calling, manager, request)
+		} else {
+			started, err = StartOnce.Call(calling, manager, request)
+		}
+		return err
+	})
 	// If ctx was canceled and the node did not answer, leave the cancel with the registrars.
 	s.cancelUnanswered(ctx, node, me.UUID, err)
 	// The run may exist if the answer was lost, or if too few registrars confirmed it, which the state unknown says.
@@ -105,6 +106,21 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	// The run may be over already. If the node could not store that end, pass it to the registrars.
 	started.Run = s.client().confirmEnd(ctx, started.Run)
 	return started, asRefusal(manager, err)
+}
+
+// askManager lets call send request to manager. One of release 0.6.0 cannot decode aliases, and so begins nothing. It gets
+// the request again without them, and only an exact repeat then finds the run.
+func (s Starter) askManager(ctx context.Context, manager *cluster.Portal, request StartRequest, call func(context.Context, StartRequest) error) error {
+	me, _ := cluster.Self(ctx)
+	// Each call needs an id of its own, because me.UUID is that of the run.
+	err := call(s.Node.As(ctx, me.Name, identity.New()), request)
+	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
+	isUndecoded := isRemote && remote.Source.Equal(manager.ID()) && job.IsBadArgument(err)
+	if isUndecoded && len(request.Spec.Aliases) > 0 {
+		request.Spec.Aliases = nil
+		return call(s.Node.As(ctx, me.Name, identity.New()), request)
+	}
+	return err
 }
 
 // asRefusal converts an error with which manager itself refused a start, so that callers can tell that nothing began,

@@ -147,7 +147,7 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 	// no manager takes the run.
 	try := func(node identity.NodeID) bool {
 		manager := s.Node.Service(node, Service)
-		// The calls need an id of their own, because me.UUID is the id of the run.
+		// The call needs an id of its own, because me.UUID is the id of the run.
 		calling := s.Node.As(ctx, me.Name, identity.New())
 		// HasLog serves as a ping. If the run itself were sent to a dead node, its outcome would be uncertain.
 		if _, err := HasLog.Call(calling, manager, request.ID); errors.As(err, new(*cluster.LinkLost)) {
@@ -155,7 +155,10 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 			return false
 		}
 		// WithLateMessages delivers the answer even if ctx is canceled just after the run was added.
-		run, err = QueueRun.Call(calling, manager.WithLateMessages(), request)
+		err = s.askManager(ctx, manager, request, func(calling context.Context, request StartRequest) (err error) {
+			run, err = QueueRun.Call(calling, manager.WithLateMessages(), request)
+			return err
+		})
 		// asRefusal converts the manager's own refusals, and leaves other errors, such as the actor's, unchanged.
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.

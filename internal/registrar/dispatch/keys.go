@@ -109,7 +109,7 @@ func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 		refused := refusal(queue.KeyClaimed, "the key is claimed for run %v, which may have begun", holder.Run)
 		refused.Holder = holder
 		return refused, true
-	case holder != nil && holder.Request != a.Record.Request:
+	case holder != nil && !isRepeatOf(holder, e, &a.Record):
 		return refusal(queue.KeyReused, "the key was used for another request"), true
 	case e == nil && (kt.isTaken(r.ID, r.By) || r.ID == r.Batch):
 		return refuseID(r.ID), true
@@ -119,6 +119,11 @@ func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 		return refuseID(r.ID), true
 	}
 	return queue.Answer{Run: publicRun(e)}, true
+}
+
+// isRepeatOf reports whether r repeats the request that holds its key. e is the run of that, or nil.
+func isRepeatOf(holder *journal.Claim, e *store.Entry, r *journal.RunRecord) bool {
+	return holder.Request == r.Request || e != nil && isSameRequest(e.Record, r)
 }
 
 // listAbandoned stores the run of a as running on the node that reserved its idempotency key and then went silent. That
@@ -152,8 +157,10 @@ func isSameStart(a, b *journal.RunRecord) bool {
 		return false
 	}
 	var none journal.Hash
-	return a.Request == b.Request || a.Request == none || b.Request == none
+	return a.Request == none || b.Request == none || isSameRequest(a, b)
 }
+
+func isSameRequest(a, b *journal.RunRecord) bool { return queue.HashesOf(a).Matches(queue.HashesOf(b)) }
 
 // claim reserves an idempotency key for a run that does not pass through the queue. The zero Answer grants the
 // reservation c, called a claim. If the key is held for another run, the answer has the claim that holds it. A further

@@ -18,7 +18,7 @@ import (
 )
 
 func keyed(spec job.Spec) job.Spec {
-	spec.SetKey("alice", "k", journal.Hash{1})
+	spec.SetKey("alice", "k", []journal.Hash{{1}})
 	return spec
 }
 

@@ -84,7 +84,7 @@ func TestAwaitTree_includesASharedRunWhichItsCancelSpares(t *testing.T) {
 	t.Parallel()
 	for name, once := range map[string]func(*job.Spec){
 		"unique": func(s *job.Spec) { s.Unique = "logo" },
-		"key":    func(s *job.Spec) { s.SetKey("alice", "logo", [32]byte{1}) },
+		"key":    func(s *job.Spec) { s.SetKey("alice", "logo", [][32]byte{{1}}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inStoredFarm(t, func(f *storedFarm) {

@@ -76,6 +76,9 @@ func (o *outbox) addBegin(r *run) {
 	}
 	// Key and Request are the hashes of the idempotency key and of its request.
 	record := journal.RunRecord{Run: r.Run, NoArgs: true, Key: r.record.Key, Request: r.record.Request}
+	if record.Key != (journal.Hash{}) {
+		record.Options = r.record.Options // They have the aliases of Request.
+	}
 	// The run did not wait in the queue, so it exists since the moment it begins. Runs report their times in UTC.
 	record.Run.Since = time.Now().UTC()
 	record.Run.Begun = record.Run.Since

@@ -1,0 +1,87 @@
+package gateway
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/tandem-actors/tandem/internal/codec/meaning"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/serve/web"
+)
+
+// This file says which requests with the same id or key are repeats of each other.
+
+// hashes covers all that must be the same when owner repeats the request. Only that of a program needs its query, which
+// hashes changes. isFromGo says that Go's library has written body.
+func (in *runInput) hashes(owner string, query url.Values, body []byte, isFromGo bool) queue.RequestHashes {
+	options := in.describe(owner, query)
+	sum := func(kind string, argument []byte) (request [sha256.Size]byte) {
+		hash := sha256.New()
+		// A write to a hash never fails.
+		_, _ = hash.Write(slices.Concat([]byte(kind), options))
+		_, _ = hash.Write(argument)
+		hash.Sum(request[:0])
+		return request
+	}
+	all := queue.RequestHashes{sum("", body)}
+	if isFromGo && !isBinary(in.Type) {
+		// Up to 0.6.0, Go has written 10.0 as 10. Its processes compare only the first hash.
+		if earlier := meaning.TrimFloats(body); len(earlier) < len(body) {
+			all = slices.Insert(all, 0, sum("", earlier))
+		}
+	}
+	if in.Fresh && in.Key == "" { // The client has made up the id, and repeats only these very bytes.
+		return all
+	}
+	if in.Digest != "" {
+		all = append(all, sum("digest ", []byte(in.Digest)))
+	}
+	if kind, value, ok := in.meaningOf(body); ok {
+		all = append(all, sum(kind, value[:]))
+	}
+	return all
+}
+
+// meaningOf returns the hash of the value in body, and a text for its format. Plain bytes have none.
+func (in *runInput) meaningOf(body []byte) (kind string, value meaning.Hash, ok bool) {
+	switch {
+	case in.Type == web.CBOR:
+		value, ok = meaning.OfCBOR(body)
+	case in.Type == web.Bytes && !tagged.HasMagic(body):
+		return "", value, false
+	case tagged.IsArguments(body):
+		value, ok = meaning.OfTagged(body)
+		return "tagged ", value, ok
+	default:
+		value, ok = meaning.OfJSON(body)
+	}
+	return "value ", value, ok
+}
+
+// describe returns all of a request that its hashes cover, except for the argument. Histories keep those, so the text of a
+// request must never change.
+func (in *runInput) describe(owner string, query url.Values) []byte {
+	var text bytes.Buffer
+	// A write to a buffer never fails.
+	if in.Key == "" { // Unlike keys, ids are common to all owners.
+		_, _ = fmt.Fprintf(&text, "owner %q ", owner)
+	}
+	_, _ = fmt.Fprintf(&text, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.mode.Unattended > 0)
+	if in.program != nil {
+		query.Del(api.ParamOrdered)
+		query.Del(api.ParamBackground)
+		query.Del(api.ParamExtras)
+		query.Del(api.ParamCall)
+		query.Del(api.ParamRun)
+		query.Del(api.ParamFresh)
+		query.Del(api.ParamLostAfter)
+		_, _ = fmt.Fprintf(&text, "program %q ", query.Encode())
+	}
+	in.mode.AddTo(&text)
+	return text.Bytes()
+}
