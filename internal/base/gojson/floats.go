@@ -21,7 +21,7 @@ const fraction = ".0"
 func Marshal(v any) ([]byte, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
-		return nil, err
+		return nil, explain(err, v)
 	}
 	return MarkFloats(text, v), nil
 }

@@ -50,6 +50,14 @@ func TestMarshal_writesNoFloatAsAnInteger(t *testing.T) {
 	}
 }
 
+func TestMarshal_namesTheFieldWithAnInfinity(t *testing.T) {
+	t.Parallel()
+	_, err := Marshal(&order{More: map[string][]float64{"ratios": {1, math.Inf(1)}}})
+	if err == nil || !strings.HasPrefix(err.Error(), "More[ratios][1] has no form in JSON") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestUnmarshal_acceptsTheFormsOfOtherLanguages(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour

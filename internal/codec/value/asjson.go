@@ -139,7 +139,7 @@ func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
 	case kind == reflect.String && !utf8.ValidString(v.String()):
 		return true, refuse("has no form in JSON: byte %d of the text is not UTF-8; use bytes, which become base64", badByte([]byte(v.String())))
 	case v.CanFloat() && (math.IsNaN(v.Float()) || math.IsInf(v.Float(), 0)):
-		return true, refuse("has no form in JSON: it is %v; send a nil pointer or text instead", v.Float())
+		return true, refuse("has no form in JSON: it is %v; %s", v.Float(), gojson.AdviceForNaN)
 	case p.isOpaque && p.hidesData(v):
 		return true, refuse(`has no form in JSON: a %v has its data in unexported fields; add MarshalJSON, or tag the field with json:"-"`, p.typ)
 	}

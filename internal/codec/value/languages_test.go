@@ -66,7 +66,10 @@ func TestDecodeStored_readsTheValuesOfOtherLanguages(t *testing.T) {
 func TestJSON_errorsNameTheField(t *testing.T) {
 	t.Parallel()
 	_, notANumber := value.EncodeJSON(struct{ Prices []float64 }{[]float64{1, math.NaN()}})
+	payload, _ := value.Encode(map[string][]float64{"ratios": {1, math.Inf(1)}})
+	_, infinite := value.DecodeJSON(payload, isToday)
 	for want, err := range map[string]error{
+		"ratios[1] is +Inf: send null":               infinite,
 		"Prices[1] has no form in JSON":              notANumber,
 		"ids[0] is the integer 18446744073709551617": value.DecodeStored([]byte(`{"ids":[18446744073709551617]}`), new(any)),
 		"P is a float32":                             value.DecodeStored([]byte(`{"P":16777217.0}`), new(struct{ P float32 })),

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,7 +44,7 @@ type jsonWriter struct {
 // value writes the next item, which may be nested that many levels.
 func (w *jsonWriter) value(levels int) error {
 	if levels < 0 {
-		return fmt.Errorf("more than %d levels", MaxDepth)
+		return tooDeep()
 	}
 	major, n, size, err := w.head()
 	if err != nil {
@@ -66,7 +67,7 @@ func (w *jsonWriter) value(levels int) error {
 		return w.string(b)
 	case majorArray:
 		w.out.byte('[')
-		if err := w.list(n, func() error { return w.value(levels - 1) }); err != nil {
+		if err := w.elements(n, levels-1); err != nil {
 			return err
 		}
 		w.out.byte(']')
@@ -92,12 +93,22 @@ func (w *jsonWriter) integer(major byte, n uint64) []byte {
 }
 
 // list calls part for each of n parts of an item, and writes commas between them.
-func (w *jsonWriter) list(n uint64, part func() error) error {
+func (w *jsonWriter) list(n uint64, part func(i int) error) error {
 	return w.parts(n, func(i int) error {
 		if i > 0 {
 			w.out.byte(',')
 		}
-		return part()
+		return part(i)
+	})
+}
+
+// elements writes the n elements of an array.
+func (w *jsonWriter) elements(n uint64, levels int) error {
+	return w.list(n, func(i int) error {
+		if err := w.value(levels); err != nil {
+			return withinEntry(err, reflect.Value{}, i)
+		}
+		return nil
 	})
 }
 
@@ -105,7 +116,7 @@ func (w *jsonWriter) list(n uint64, part func() error) error {
 func (w *jsonWriter) object(n uint64, levels int) error {
 	w.out.byte('{')
 	var numbers numericNames
-	err := w.list(n, func() error {
+	err := w.list(n, func(int) error {
 		major, n, _, err := w.head()
 		if err != nil {
 			return err
@@ -115,7 +126,7 @@ func (w *jsonWriter) object(n uint64, levels int) error {
 		case majorText:
 			name, err = w.bytes(major, n)
 		case majorUint, majorNegative:
-			name = w.integer(major, n)
+			name = bytes.Clone(w.integer(major, n))
 		default:
 			err = errors.New("a key is neither text nor an integer")
 		}
@@ -127,7 +138,10 @@ func (w *jsonWriter) object(n uint64, levels int) error {
 			return err
 		}
 		w.out.byte(':')
-		return w.value(levels)
+		if err := w.value(levels); err != nil {
+			return within(err, reflect.Value{}, fmt.Sprintf(".%.60s", name))
+		}
+		return nil
 	})
 	if err != nil {
 		return err
@@ -295,7 +309,7 @@ func (w *jsonWriter) simple(n uint64, size int) error {
 func (w *jsonWriter) float(f float64, bits int) error {
 	switch size := math.Abs(f); {
 	case math.IsNaN(f) || math.IsInf(f, 0):
-		return fmt.Errorf("%v", f)
+		return refuse("is %v: %s", f, gojson.AdviceForNaN)
 	case size == 0 || size > 1e-5 && size < 1e20: // These have no exponent, and need no allocation.
 		w.out.write(gojson.AsFloat(strconv.AppendFloat(w.scratch[:0], f, 'f', -1, bits)))
 		return nil

@@ -113,7 +113,7 @@ class ForReading(Generator):
             (inner if "ref" in schema else found)["x-open"] = True
         if form in ("decimal", "fraction") or inner.get("format") == "fraction":
             inner["x-number"] = "decimal" if form == "decimal" else "fraction"
-        if form in ("timedelta", "datetime", "dict", "bytes"):
+        if form in ("timedelta", "datetime", "dict", "bytes", "float"):
             inner["x-form"] = form
         if form == "dict" and "keys_schema" in schema:
             inner["propertyNames"] = self.generate_inner(schema["keys_schema"])
@@ -144,7 +144,7 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
     elif name := _libraries.name_of(value):
         value = _of_library(name, value)
     if isinstance(value, float) and not math.isfinite(value):
-        raise Refused(f"is {value}, which JSON does not have")
+        raise Refused(f"is {value}, which JSON does not have: send None or a string instead")
     if isinstance(value, (bytes, bytearray, memoryview)):
         return base64.b64encode(value).decode()
     if isinstance(value, COLLECTIONS):
@@ -190,7 +190,9 @@ class Reviver:
 
     def revive(self, data: Any, schema: Any, is_open: bool = False) -> Any:
         """With is_open, something other than a field may want a key: a validator, or another member of a union."""
-        if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._declared or self._is_from_go):
+        is_rounded = type(data) is int and _is_rounded(data)
+        is_of_go = self._is_from_go and (data is None or type(data) is int)
+        if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._declared or is_of_go or is_rounded):
             return data
         schema = resolved(schema, self._definitions)
         is_open |= "x-open" in schema
@@ -198,10 +200,12 @@ class Reviver:
             self.secrets.append(data)
         if name := schema.get("x-declared"):
             return self._own(name, data)
-        if self._is_from_go and (data is None or type(data) is int):
+        if is_of_go:
             data = self._of_go(data, schema)
             if isinstance(data, (timedelta, bytes)):
                 return data
+        if is_rounded and not is_open and schema.get("x-form") == "float":
+            raise Refused("is an integer that a float would round: send a float, or annotate it with int")
         if schema.get("anyOf") or schema.get("oneOf"):
             choices = list(_choices([schema], self._definitions))
             fitting = [choice for choice in choices if _has_type(data, choice)]
@@ -225,7 +229,7 @@ class Reviver:
 
     def _of_go(self, data: int | None, schema: dict[str, Any]) -> Any:
         """Returns what an integer or a nil of Go stands for. It stays as it is if schema has its type."""
-        if schema.get("type") in ("integer", "number", "null") and "x-form" not in schema:
+        if schema.get("type") in ("integer", "null"):
             return data
         choices = list(_choices([schema], self._definitions))
         if any(_takes_as_it_is(data, choice) for choice in choices):
@@ -265,6 +269,18 @@ class Reviver:
             return attempt(f"cannot be read as {name}", own.read, content)
         except BadValue as error:
             raise Refused(f"cannot be read: {error}") from None
+
+
+def _is_rounded(number: int) -> bool:
+    """Reports whether no float equals number.
+
+    Below 10^21, JavaScript and earlier releases of Go print a float as its shortest digits followed by zeros.
+    """
+    if abs(number) <= 1 << 53:
+        return False
+    if number.bit_length() > 1023:
+        return True
+    return float(number) != number and not (abs(number) < 10**21 and Decimal(repr(float(number))) == number)
 
 
 def _takes_as_it_is(data: int | None, schema: dict[str, Any]) -> bool:
