@@ -74,6 +74,9 @@ func (p *packer) pack(err error, by identity.ActorID, depth int, quoted bool) *b
 	} else if t, ok := errors.AsType[traced](err); ok {
 		b.Stack = clip(t.Trace(), maxStack)
 	}
+	if _, ok := errors.AsType[blaming](err); ok {
+		marks = join(marks, []mark{{Label: blameLabel}})
+	}
 	b.Type, b.Marks = clip(cmp.Or(label, TypeOf(err)), maxType), marks
 	return b
 }

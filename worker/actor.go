@@ -37,5 +37,8 @@ func (e *retryHint) RetryHint() (noRetry bool, delay time.Duration) {
 	return e.isFinal || isBad, time.Duration(e.delayMS) * time.Millisecond
 }
 
+// BlamesCaller tells package fault to mark the error for other nodes.
+func (*badRequest) BlamesCaller() {}
+
 // RetryHint implements [attempt.Hint].
 func (*badRequest) RetryHint() (noRetry bool, delay time.Duration) { return true, 0 }

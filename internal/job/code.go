@@ -159,6 +159,12 @@ func codeOfRefusal(err error) Code {
 	return CodeFailed
 }
 
+// IsRejection reports whether remote is the worker.BadRequest of the Go actor itself, and not one that it passes on. Its
+// code is CodeFailed all the same, on which released clients rely.
+func IsRejection(remote *cluster.RemoteError, actor identity.ActorID) bool {
+	return remote.Source.Equal(actor) && fault.IsBadRequest(remote)
+}
+
 // TypeNotAllowed is the label of the error with which a pool refuses an owner, or a part of [ExecArgs].
 const TypeNotAllowed = spread.TypeNotAllowed
 

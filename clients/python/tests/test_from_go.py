@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import dataclasses
+import pickle
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 from typing import Annotated, Any, Literal, Optional, Union
 
 import pydantic
 import pytest
 
-from tandem import BadValue
+from tandem import BadRequest, BadValue, RemoteError
+from tandem._errors import from_problem
 from tandem._values import Codec
 
 FIVE = timedelta(seconds=5)
@@ -108,3 +111,25 @@ def test_a_datetime_drops_nanoseconds_with_a_warning(caplog: pytest.LogCaptureFi
     assert not caplog.text
     assert codec.read_plain("2026-01-02T03:04:05.123456789Z", is_from_go=True) == want
     assert "stamp has a time with nanoseconds" in caplog.text
+
+
+@pytest.mark.parametrize("is_from_go", [False, True])
+def test_a_float_rounds_no_integer(is_from_go: bool) -> None:
+    def read(annotation: Any, data: Any) -> Any:
+        return Codec("x", annotation).read_plain(data, is_from_go=is_from_go)
+
+    odd = 2**53 + 1
+    for annotation in list[float], list[Optional[float]]:
+        with pytest.raises(BadValue, match=r"x\[0\] is an integer that a float would round"):
+            read(annotation, [odd])
+    assert read(list[Union[float, int]], [odd]) == read(list[Any], [odd]) == read(list[Decimal], [odd]) == [odd]
+    assert read(list[float], [2**60, 1234567890123456800]) == [2.0**60, 1.2345678901234568e18]
+
+
+def test_the_rejection_of_a_go_actor_is_a_bad_request_and_still_a_remote_error() -> None:
+    problem = {"status": 500, "code": "failed", "detail": "no such item", "source": "shop@a"}
+    assert not isinstance(from_problem(problem), BadRequest)
+    error = pickle.loads(pickle.dumps(from_problem({**problem, "rejected": True})))
+    assert isinstance(error, BadRequest)
+    assert isinstance(error, RemoteError)
+    assert (error.code, error.source) == ("failed", "shop@a")

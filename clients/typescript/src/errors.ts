@@ -12,6 +12,7 @@ export interface Problem {
   reason?: string;
   source?: string;
   error_type?: string;
+  rejected?: boolean;
   stack?: string;
 }
 
@@ -80,9 +81,20 @@ export class RemoteError extends TandemError {
   }
 }
 
-/** The gateway or the worker has rejected the input. */
+/** A Go actor has rejected its argument. Programs of earlier releases catch that as a RemoteError. */
+class Rejected extends RemoteError {}
+
+/** The gateway or the worker has rejected the input. If a Go actor has, the error may also be a `RemoteError`. */
 export class BadRequest extends TandemError {
   override name = "BadRequest";
+
+  static {
+    Object.defineProperty(this, Symbol.hasInstance, {
+      value(this: typeof BadRequest, error: unknown): boolean {
+        return Function.prototype[Symbol.hasInstance].call(this, error) || (this === BadRequest && error instanceof Rejected);
+      },
+    });
+  }
 }
 
 /** There is no such actor, endpoint, run or file, or a run's result is no longer kept. */
@@ -204,7 +216,7 @@ export function errorOf(problem: Problem): TandemError {
   const isRefusal = problem.begun === false || (problem.begun === undefined && refusals.has(code));
   if (code === "canceled") return new Canceled(problem);
   if (code === "deadline") return new Timeout(problem);
-  if (code === "failed") return new RemoteError(problem);
+  if (code === "failed") return problem.rejected ? new Rejected(problem) : new RemoteError(problem);
   if (code === "no-storage" && isRefusal) { // Its hint is about headers.
     return new Unavailable({ ...problem, hint: "send less, or add a node with more room" });
   }

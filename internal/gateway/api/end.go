@@ -131,6 +131,9 @@ func ProblemOfJob(ctx context.Context, end *job.End) *web.Problem {
 	if end.Stack != "" && end.Code != job.CodeBadRequest {
 		p.Stack = end.Stack
 	}
+	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && end.Code == job.CodeFailed {
+		p.Rejected = job.IsRejection(remote, end.Actor)
+	}
 	if end.MayHaveBegun && end.Code == job.CodeStopping {
 		p.Hint = "the work had begun, and was canceled; if it may run twice, try again at another node"
 	}

@@ -104,6 +104,7 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 		}
 	case journal.RunFailed:
 		p = web.Problemf(http.StatusInternalServerError, "failed", "%s", run.Reason)
+		p.Rejected = end.IsRejected
 		if end.ErrorType == worker.CodeBadRequest {
 			p = web.Problemf(http.StatusUnprocessableEntity, "bad-request", "%s", run.Reason)
 		}

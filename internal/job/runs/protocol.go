@@ -142,6 +142,8 @@ type End struct {
 	Source    string    `cbor:",omitempty"` // Of a failure, as in [cluster.RemoteError].
 	ErrorType string    `cbor:",omitempty"` // The Type of that RemoteError.
 	Stack     string    `cbor:",omitempty"` // The stack trace of a failure or of a cancel.
+	// IsRejected says that the argument does not fit the actor, or that a Go actor has returned worker.BadRequest.
+	IsRejected bool `cbor:",omitempty"`
 }
 
 // An InputRequest is an Input for one run. The result says whether the run still takes input.

@@ -32,6 +32,7 @@ type Details struct {
 	Exit      *storedExit  `json:"exit,omitempty"`
 	Source    string       `json:"source,omitempty"`
 	ErrorType string       `json:"error_type,omitempty"`
+	Rejected  bool         `json:"rejected,omitempty"`
 	Stack     string       `json:"stack,omitempty"`
 	Message   string       `json:"message,omitempty"` // The reason of a failure, if the run in a record lacks its end.
 	Log       *RecordedLog `json:"log,omitempty"`     // Only records have it.
@@ -50,7 +51,7 @@ type storedExit struct {
 // DetailsOf returns the parts of end that are stored beside the run. The text of a failure is included only if it is
 // too long for the run's Reason.
 func DetailsOf(end *End) Details {
-	d := Details{Source: end.Source, ErrorType: end.ErrorType, Stack: end.Stack}
+	d := Details{Source: end.Source, ErrorType: end.ErrorType, Rejected: end.IsRejected, Stack: end.Stack}
 	if end.Run.State == journal.RunFailed && len(end.Run.Reason) > MaxReason {
 		d.Message = end.Run.Reason
 	}
@@ -82,7 +83,7 @@ func RecordedEnd(run journal.Run, record *journal.RunRecord) End {
 // run's shortened reason.
 func (d *Details) End(run journal.Run) End {
 	run.Reason = cmp.Or(d.Message, run.Reason)
-	end := End{Run: run, Source: d.Source, ErrorType: d.ErrorType, Stack: d.Stack}
+	end := End{Run: run, Source: d.Source, ErrorType: d.ErrorType, IsRejected: d.Rejected, Stack: d.Stack}
 	if e := d.Exit; e != nil {
 		end.Exit = &job.Exit{Status: e.Status, Signal: e.Signal, Leftovers: e.Leftovers}
 	}

@@ -105,7 +105,17 @@ class FetchConflict(Error):
 
 
 class BadRequest(Error):
-    """The request is at fault: the gateway or the worker has rejected its argument, its size or an option."""
+    """The request is at fault: the gateway or the worker has rejected its argument, its size or an option.
+
+    If a Go actor has rejected the argument, the error may also be a RemoteError.
+    """
+
+
+class Rejected(RemoteError, BadRequest):
+    """A Go actor has rejected its argument. Programs of earlier releases catch that as a RemoteError."""
+
+
+Rejected.__module__ = __name__  # The package does not export it, and pickle must find it.
 
 
 class BadValue(Error, ValueError):
@@ -205,6 +215,7 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
         kind = _BY_STATUS.get(status, BadRequest if status < 500 else Error)
     if kind is RemoteError:
         more = {"type": get("error_type", ""), "source": get("source", "")}
+        kind = Rejected if get("rejected") else kind
     known = {"hint": get("hint", ""), "traceback": get("stack", ""), "retry_after": get("retry_after", 0), **more}
     known["link"] = get("link", "")
     return kind(message, code=code, http_status=status, id=id, instance=instance, begun=begun, **known)

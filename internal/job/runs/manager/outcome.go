@@ -201,6 +201,7 @@ func (o *outcome) describe(f *facts) {
 	case isRemote: // The actor itself returned the error.
 		r.State, r.Reason = journal.RunFailed, o.cause.Error()
 		o.describeSource(remote)
+		o.end.IsRejected = f.IsMismatch || job.IsRejection(remote, f.run.Actor)
 	case errors.As(o.cause, new(*cluster.LinkLost)):
 		r.State, r.Reason = journal.RunLost, o.cause.Error()
 	default:
