@@ -22,8 +22,8 @@ import (
 // within a Group. [Portal.WithArg] is ErrMisuse.
 //
 // The argument and the result are stored as JSON; see docs/values.md. For a Python function, Arg is a struct of its
-// parameters. A whole []byte reaches Go unchanged, but other languages as base64. A value that does not fit is a
-// [*BadMessage] or a [*TooLarge].
+// parameters. A whole []byte reaches Go unchanged, and so it does a first parameter of Python with the annotation bytes.
+// Others get base64. A value that does not fit is a [*BadMessage] or a [*TooLarge].
 //
 // Runs of one owner and priority begin in the order in which they were queued. That is by the clock of this machine,
 // unless it differs from the server's by more than a minute.

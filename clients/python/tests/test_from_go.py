@@ -13,6 +13,7 @@ import pytest
 
 from tandem import BadRequest, BadValue, RemoteError
 from tandem._errors import from_problem
+from tandem._signature import Signature
 from tandem._values import Codec
 
 FIVE = timedelta(seconds=5)
@@ -133,3 +134,16 @@ def test_the_rejection_of_a_go_actor_is_a_bad_request_and_still_a_remote_error()
     assert isinstance(error, BadRequest)
     assert isinstance(error, RemoteError)
     assert (error.code, error.source) == ("failed", "shop@a")
+
+
+def test_the_stored_bytes_of_a_run_reach_the_first_parameter() -> None:
+    def size(data: bytes, unit: int = 1) -> None: ...
+    def maybe(data: Optional[bytes] = None) -> None: ...  # noqa: UP045 # Python 3.9 evaluates it.
+    def either(data: Union[bytes, str]) -> None: ...  # noqa: UP007 # The same.
+    def untyped(data: Any) -> None: ...
+
+    for function in size, maybe:
+        assert Signature(function).read_arguments("AP8B")[1] == {"data": b"\0\xff\1"}
+    for function in either, untyped:  # It may be text.
+        with pytest.raises(BadValue, match="annotate data with bytes"):
+            Signature(function).read_arguments("AP8B")

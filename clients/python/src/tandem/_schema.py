@@ -271,6 +271,11 @@ class Reviver:
             raise Refused(f"cannot be read: {error}") from None
 
 
+def takes_base64(schema: dict[str, Any], definitions: dict[str, Any]) -> bool:
+    """Reports whether Reviver makes bytes of a text for schema."""
+    return _choose("", list(_choices([schema], definitions))).get("x-form") == "bytes"
+
+
 def _is_rounded(number: int) -> bool:
     """Reports whether no float equals number.
 

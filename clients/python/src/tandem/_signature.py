@@ -135,6 +135,8 @@ class Signature:
         data, parts = (message, ()) if is_plain else _unpack(message)
         if isinstance(data, (bytes, memoryview)) and self._parameters:  # The body of the request is the first argument.
             data, parts = {next(iter(self._parameters)): {"$bytes": 0}}, [data]
+        if isinstance(data, str) and self._parameters:
+            data = self._stored_bytes(data)
         if not isinstance(data := {} if data is None else data, dict):
             raise BadValue(f"the argument must be an object with the parameters of {self._name}{self._signature}")
         is_exact = bool(data.pop(EXACT, False))
@@ -170,6 +172,16 @@ class Signature:
             return _write(self._returned, value, is_exact)
         except (BadValue, TypeError) as error:
             return {_UNSENT: str(error)}
+
+    def _stored_bytes(self, text: str) -> dict[str, Any]:
+        """Returns the arguments for whole bytes, which a run has as base64. Only an annotation tells it from text."""
+        name, codec = next(iter(self._codecs.items()))
+        if not codec.takes_base64():
+            raise BadValue(
+                f"the argument must be an object with the parameters of {self._name}{self._signature}; "
+                f"for the bytes of a queued run, annotate {name} with bytes"
+            )
+        return {name: text}
 
     # For other languages
 

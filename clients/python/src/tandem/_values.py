@@ -369,6 +369,10 @@ class Codec:
             refused = _without_secrets(error, reviver.secrets)
         raise self._bad(refused)
 
+    def takes_base64(self) -> bool:
+        """Reports whether read_plain makes bytes of a text."""
+        return _schema.takes_base64(self._schema["prefixItems"][0], self._schema.get("$defs", {}))
+
     def _check_strictly(self, data: Any, excused: list[Any]) -> None:
         """Checks the types of JSON that has bytes or arrays. Other errors mean nothing: pydantic misreads those."""
         self._check_numbers(data)
