@@ -86,6 +86,8 @@ type Run struct {
 	LostByTime bool `json:"lost_by_time,omitempty" cbor:"46,keyasint,omitempty" doc:"It is lost only because its node was silent for too long, so it may have succeeded. Servers of release 0.6 leave this out."`
 	// CanceledAfter is "run", "batch" or "tree" if the run was canceled because that, its After, has not succeeded.
 	CanceledAfter string `json:"-" cbor:"47,keyasint,omitempty"`
+
+	Format string `json:"format,omitempty" cbor:"48,keyasint,omitempty" doc:"How its caller has written the argument: plain, go, or tandem-values for the tags of Python functions. Releases up to 0.6 leave this out."`
 }
 
 // The states of a [Run].

@@ -180,8 +180,10 @@
 // After arg_size bytes, the call comes with that member, and without arg or bytes. If a part
 // with end comes instead, the argument has broken off. The worker drops it, and sends nothing.
 //
-// A call may have the member plain. Only the apps of the Python package need it: the
-// argument begins like their own format, but its caller has not declared it as that.
+// A call may have the members format and plain. Only the apps of the Python package need them.
+// format is "plain", "go" if durations in the argument are nanoseconds, or "tandem-values" if the
+// argument has their tags and the caller reads those. Nodes up to release 0.6 name no format.
+// With plain, the argument begins like their packed values, but is none.
 //
 // # Output of jobs
 //
@@ -273,5 +275,7 @@
 //
 // The query parameter part is "results", which is the default, "result" or "error"; see
 // [Results], [Result] and [AfterErr]. It may also be the id of one of those runs.
+// Results are plain JSON. With the header "X-Tandem-Reads: tandem-values", they come as they
+// are stored, and the member format of a line says how that is, if it is known.
 // A node that cannot open the port sends after_problem instead, a text that says why.
 package worker

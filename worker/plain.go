@@ -91,6 +91,7 @@ func appendPlain(b []byte, h header) (_ []byte, ok bool) {
 	o.addInt("window", int64(f.Window))
 	o.addInt("max_bytes", int64(f.MaxBytes))
 	o.addBool("plain", f.Plain)
+	o.addString("format", f.Format)
 	o.addInt("arg_size", int64(f.ArgSize))
 	o.addInt("attempt", int64(f.Attempt))
 	o.addInt("retries", int64(f.Retries))

@@ -27,6 +27,7 @@ type afterLine struct {
 	Actor    string          `json:"actor,omitempty"`
 	Endpoint string          `json:"endpoint,omitempty"`
 	State    string          `json:"state,omitempty"`
+	Format   string          `json:"format,omitempty"` // Of Result, for a reader of tags.
 	Result   json.RawMessage `json:"result,omitempty"`
 	Problem  *web.Problem    `json:"problem,omitempty"`
 	End      bool            `json:"end,omitempty"`
@@ -50,9 +51,21 @@ func (g *Gateway) serveAfter(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", web.Lines)
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false)
-	err := reader.Read(asClient(grant.Everywhere(ctx), n), query.Get("part"), max(0, from), func(end runs.End) error {
+	wantsTags := readsTags(r.Header) || isEarlierApp(r.Header, grant.Of(ctx))
+	ctx = asClient(grant.Everywhere(ctx), n)
+	err := reader.Read(ctx, query.Get("part"), max(0, from), func(end runs.End) (err error) {
 		run := &end.Run
-		return out.Encode(afterLine{ID: run.ID, Actor: run.Actor.Name, Endpoint: run.Endpoint, State: run.State, Result: end.Result, Problem: api.ProblemOf(end)})
+		line := afterLine{ID: run.ID, Actor: run.Actor.Name, Endpoint: run.Endpoint, State: run.State, Result: end.Result, Problem: api.ProblemOf(end)}
+		answers := newAnswers(ctx, n, *run, wantsTags)
+		if wantsTags {
+			line.Format, err = answers.formatOf(end.Result)
+		} else {
+			line.Result, err = answers.convert(end.Result)
+		}
+		if err != nil {
+			return err
+		}
+		return out.Encode(line)
 	})
 	last := afterLine{End: true}
 	if errors.Is(err, runs.ErrDropped) {

@@ -71,6 +71,7 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 // after it has told the client.
 func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journal.Run, view runs.View) error {
 	var end runs.End
+	answers := newAnswers(r.Context(), n, run, readsTags(r.Header))
 	j, err := g.beginReader(r.Context(), n)
 	if err == nil {
 		defer j.Close()
@@ -88,7 +89,7 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		output.Watch(func(isWanted bool) { web.LimitWriteTimeout(r, isWanted) })
 		client := runs.Attacher{Node: n, Room: streamRoom{output, to}, Gateway: n.ID().Node.Name}
 		client.HasVanished = func() bool { return web.HasVanished(r) }
-		end, err = client.Attach(j.Context(), run, view, to.runReader())
+		end, err = client.Attach(j.Context(), run, view, to.runReader(answers))
 		err = orCycle(j, &end, err)
 	}
 	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
@@ -106,8 +107,10 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		f.Outcome = outcomeOf(f.Problem)
 	case end.Run.IsOver():
 		f.Run = &end.Run
-		f.Result = end.Result
 		f.Problem = api.ProblemOf(end)
+		if f.Result, err = answers.convert(end.Result); err != nil {
+			f.Problem = api.Explain(err)
+		}
 		id = frameEnd
 		f.Outcome, f.Exit = outcomeOf(f.Problem), (*Exit)(end.Exit)
 		f.SetLink(web.Links(r.Context()).Run(run.ID))
@@ -142,7 +145,7 @@ func (g *Gateway) dismissOnDrain(n *cluster.Node, j *job.Job, run journal.Run) (
 }
 
 // runReader returns the callbacks that write the frames of a run to the client.
-func (r *reply) runReader() runs.Reader {
+func (r *reply) runReader(answers *answers) runs.Reader {
 	send := func(f Frame) error {
 		id := ""
 		if f.Seq > 0 { // A browser sends the last id back when it reconnects, and continues after it.
@@ -161,7 +164,14 @@ func (r *reply) runReader() runs.Reader {
 		Progress: func(p journal.Progress) error {
 			return errors.Join(send(Frame{Type: frameHeartbeat, Progress: &p}), flush())
 		},
-		Frame:   func(f runs.Frame) error { return send(r.frameOf(f)) },
+		Frame: func(f runs.Frame) (err error) {
+			if f.Kind == runs.Value {
+				if f.Data, err = answers.convert(f.Data); err != nil {
+					return err
+				}
+			}
+			return send(r.frameOf(f))
+		},
 		Gap:     func(from, to uint64) error { return send(Frame{Type: frameGap, Seq: to, Dropped: to - from + 1}) },
 		Skipped: func(to uint64) error { return send(Frame{Type: frameHeartbeat, Seq: to}) },
 		Flush:   flush, Idle: r.heartbeat, Pause: r.interval,

@@ -1,48 +1,131 @@
 package gateway
 
 import (
+	"context"
+	"errors"
 	"mime"
 	"net/http"
+	"sync"
 
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/journal"
 )
 
-// keepPlain prevents that the argument of w passes for the packed arguments of a Python function, unless the request
-// says that it is such.
-func keepPlain(w *job.Work, h http.Header) {
-	switch {
-	case tagged.HasMagic(w.Bytes):
-		w.IsPlain = !isPacked(h, w.Bytes)
-	case w.Expect != job.OnlyCBOR && tagged.MayHaveMagicText(w.Arg) && !isPacked(h, w.Arg):
+// This file records the format of an argument, and gives each reader a format that it knows. See package tagged.
+
+// RawHeaders gives all headers of a request to its handler.
+type RawHeaders struct{ header http.Header }
+
+// Resolve implements [huma.Resolver].
+func (r *RawHeaders) Resolve(ctx huma.Context) []error {
+	r.header = make(http.Header)
+	ctx.EachHeader(r.header.Add)
+	return nil
+}
+
+// declaredFormat returns the format that a request names for its argument, or "".
+func declaredFormat(h http.Header) string {
+	_, parameters, _ := mime.ParseMediaType(h.Get("Content-Type")) // An invalid type declares nothing.
+	return parameters["format"]
+}
+
+// formatOf returns the format of the argument of a request with the headers h. One that is not known is plain, because
+// other programs may use that parameter, too.
+func formatOf(h http.Header, arg []byte, isBytes bool) string {
+	switch format := declaredFormat(h); {
+	case format == tagged.FormatTags, format == tagged.FormatGo:
+		return format
+	case format != "", !isEarlierPython(h), isBytes && !tagged.HasMagic(arg):
+		return tagged.FormatPlain
+	}
+	return tagged.EarlierFormat(arg)
+}
+
+// setFormat gives w the format of the request with the headers h.
+func setFormat(w *job.Work, h http.Header) {
+	if w.Bytes != nil {
+		w.Format = formatOf(h, w.Bytes, true)
+	} else {
+		w.Format = formatOf(h, w.Arg, false)
+	}
+	if w.Format == tagged.FormatTags {
+		return
+	}
+	w.IsPlain = tagged.HasMagic(w.Bytes)
+	if w.Expect != job.OnlyCBOR {
 		w.Arg = tagged.Escape(w.Arg)
 	}
 }
 
-// needsBody reports whether keepPlain may need more than the start of a body of bytes.
+// needsBody reports whether setFormat may need more than the start of a body of bytes.
 func needsBody(h http.Header, start []byte) bool {
-	_, parameters, _ := mime.ParseMediaType(h.Get("Content-Type")) // An invalid type declares nothing.
-	return tagged.HasMagic(start) && parameters["format"] == ""
+	return tagged.HasMagic(start) && declaredFormat(h) == ""
 }
 
-// isPacked reports whether the headers of a request declare its body as packed.
-func isPacked(h http.Header, body []byte) bool {
-	kind, parameters, _ := mime.ParseMediaType(h.Get("Content-Type")) // An invalid type declares nothing.
-	if format, ok := parameters["format"]; ok {
-		return format == tagged.Format
-	}
-	return isEarlierPython(h, kind) && tagged.IsArguments(body)
+// readsTags reports whether the client of a request wants the answers of runs as they are stored.
+func readsTags(h http.Header) bool {
+	return h.Get(api.HeaderReads) == tagged.FormatTags || isEarlierPython(h)
 }
 
-// isEarlierPython recognizes the Python package of the release that named no format. Its user may have replaced
-// User-Agent, so the headers of its calls and those of its runs count, too.
-func isEarlierPython(h http.Header, kind string) bool {
-	switch {
-	case h.Get("User-Agent") == "tandem-python":
-		return true
-	case kind == web.Bytes:
-		return h.Get("Accept") == web.Frames+", "+web.Lines+";q=0.5"
+// answers converts the result and the messages of one run for one reader.
+type answers struct {
+	run       journal.Run
+	wantsTags bool
+	format    func() (string, error) // It may ask a registrar.
+}
+
+// newAnswers returns the answers of run for the reader of ctx.
+func newAnswers(ctx context.Context, n *cluster.Node, run journal.Run, wantsTags bool) *answers {
+	return &answers{run, wantsTags, sync.OnceValues(func() (string, error) { return runs.Client{Node: n}.FormatOf(ctx, run) })}
+}
+
+// formatOf returns the format of one answer. It may be empty if all formats have the same meaning for it.
+func (a *answers) formatOf(text []byte) (string, error) {
+	if !tagged.DependsOnFormat(text) {
+		return a.run.Format, nil
 	}
-	return h.Get("X-Tandem-Unattended") != "" && h.Get("Accept") == "" && h.Get("Accept-Encoding") == ""
+	format, err := a.format()
+	if err != nil || format != "" {
+		return format, err
+	}
+	return tagged.EarlierAnswerFormat(text), nil
+}
+
+// convert returns one answer as the reader wants it. If it has no such form, the error is a problem.
+func (a *answers) convert(text []byte) ([]byte, error) {
+	if a.wantsTags {
+		return text, nil
+	}
+	format, err := a.formatOf(text)
+	if err != nil {
+		return nil, err
+	}
+	if format != tagged.FormatTags {
+		return text, nil
+	}
+	if text, err = tagged.Plain(text); err != nil {
+		const detail = "%s/%s has answered a Python caller in run %v with a value that has no plain JSON: %v"
+		return nil, web.Problemf(http.StatusNotAcceptable, api.CodeNoPlain, detail, a.run.Actor.Name, a.run.Endpoint, a.run.ID, err).
+			WithHint("read it through the function in Python, or let the function return what JSON has")
+	}
+	return text, nil
+}
+
+// describeFor is [api.Describe] for the client of a request with the headers h. A result without plain JSON must not
+// hide the state of its run. It counts as gone, so that no client takes it for null.
+func describeFor(ctx context.Context, h http.Header, n *cluster.Node, end runs.End) (state RunState, err error) {
+	state = api.Describe(ctx, n, end)
+	state.Result, err = newAnswers(ctx, n, end.Run, readsTags(h)).convert(state.Result)
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == api.CodeNoPlain {
+		state.ResultGone, state.NoPlain = true, p.Detail+"; "+p.Hint
+		return state, nil
+	}
+	return state, err
 }

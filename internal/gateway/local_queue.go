@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -99,14 +100,13 @@ func (g *Gateway) queueFor(ctx context.Context, r *api.NewRun) *answer {
 	if err := b.Take(r.Body, g.cfg.MaxBody, costRun); err != nil {
 		return refusal(err)
 	}
-	request := in.hashes(keyOwner(ctx), query, b.Data, true)
+	request := in.hashes(keyOwner(ctx), query, b.Data, r.Spec.Format)
 	s.work = job.Work{Actor: r.Actor, Spec: r.Spec}
 	if in.program == nil {
 		if err := b.takeJSON(); err != nil {
 			return refusal(err)
 		}
-		s.work.Arg = b.Data
-		keepPlain(&s.work, nil)
+		s.work.Arg = tagged.Escape(b.Data)
 	}
 	if err := s.findParent(); err != nil {
 		return refusal(err)

@@ -17,8 +17,8 @@ import (
 // This file says which requests with the same id or key are repeats of each other.
 
 // hashes covers all that must be the same when owner repeats the request. Only that of a program needs its query, which
-// hashes changes. isFromGo says that Go's library has written body.
-func (in *runInput) hashes(owner string, query url.Values, body []byte, isFromGo bool) queue.RequestHashes {
+// hashes changes. format is that of body.
+func (in *runInput) hashes(owner string, query url.Values, body []byte, format string) queue.RequestHashes {
 	options := in.describe(owner, query)
 	sum := func(kind string, argument []byte) (request [sha256.Size]byte) {
 		hash := sha256.New()
@@ -29,7 +29,7 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, isFromGo
 		return request
 	}
 	all := queue.RequestHashes{sum("", body)}
-	if isFromGo && !isBinary(in.Type) {
+	if format == tagged.FormatGo && !isBinary(in.Type) {
 		// Up to 0.6.0, Go has written 10.0 as 10. Its processes compare only the first hash.
 		if earlier := meaning.TrimFloats(body); len(earlier) < len(body) {
 			all = slices.Insert(all, 0, sum("", earlier))
@@ -41,20 +41,20 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, isFromGo
 	if in.Digest != "" {
 		all = append(all, sum("digest ", []byte(in.Digest)))
 	}
-	if kind, value, ok := in.meaningOf(body); ok {
+	if kind, value, ok := in.meaningOf(body, format); ok {
 		all = append(all, sum(kind, value[:]))
 	}
 	return all
 }
 
 // meaningOf returns the hash of the value in body, and a text for its format. Plain bytes have none.
-func (in *runInput) meaningOf(body []byte) (kind string, value meaning.Hash, ok bool) {
+func (in *runInput) meaningOf(body []byte, format string) (kind string, value meaning.Hash, ok bool) {
 	switch {
 	case in.Type == web.CBOR:
 		value, ok = meaning.OfCBOR(body)
-	case in.Type == web.Bytes && !tagged.HasMagic(body):
+	case in.Type == web.Bytes && format != tagged.FormatTags:
 		return "", value, false
-	case tagged.IsArguments(body):
+	case format == tagged.FormatTags:
 		value, ok = meaning.OfTagged(body)
 		return "tagged ", value, ok
 	default:

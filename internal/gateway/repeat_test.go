@@ -31,7 +31,7 @@ func TestRepeat_anEqualArgumentGetsTheFirstRun(t *testing.T) {
 	other := &world{T: t, near: w.node(cluster.Config{Name: "other", Join: w.join})}
 	other.serve(Config{})
 	w.spawnCounter()
-	const start = "POST /v1/actors/counter/next"
+	const start, hasTags = "POST /v1/actors/counter/next", "Content-Type: application/json; format=tandem-values"
 	for _, padding := range []string{"", strings.Repeat("x", journal.MaxRecordArgs)} { // The history lacks a large argument.
 		first := `{"a":[1,2],"b":{"$set":["x","y"]},"c":"` + padding + `","$exact":1}`
 		equal := `{"c":"` + padding + `","b":{"$set":["y","x"]},"a":[1,2.0],"$exact":1}`
@@ -39,13 +39,13 @@ func TestRepeat_anEqualArgumentGetsTheFirstRun(t *testing.T) {
 			id := identity.New().String()
 			ways := map[string][2]string{"id-reused": {start + "?run=" + id, "X-Tandem-Label: none"}, "key-reused": {start, "Idempotency-Key: " + id}}
 			for code, way := range ways {
-				run := w.state(202, way[0], first, mode, way[1]).ID.String()
-				other.expect(202, run, way[0], equal, mode, way[1])
+				run := w.state(202, way[0], first, mode, way[1], hasTags).ID.String()
+				other.expect(202, run, way[0], equal, mode, way[1], hasTags)
 				w.expect(200, `"ok"`, "GET /v1/runs/"+run+"?wait=1m", "")
 				for _, through := range []*world{w, other} {
-					through.expect(202, run, way[0], equal, mode, way[1])
-					through.expect(422, code, way[0], strings.Replace(first, "[1,2]", "[2,1]", 1), mode, way[1])
-					through.expect(422, code, way[0], strings.Replace(first, "[1,2]", `["1",2]`, 1), mode, way[1])
+					through.expect(202, run, way[0], equal, mode, way[1], hasTags)
+					through.expect(422, code, way[0], strings.Replace(first, "[1,2]", "[2,1]", 1), mode, way[1], hasTags)
+					through.expect(422, code, way[0], strings.Replace(first, "[1,2]", `["1",2]`, 1), mode, way[1], hasTags)
 				}
 			}
 		}
@@ -72,10 +72,10 @@ func TestRepeat_theFirstHashIsThatOfEarlierReleases(t *testing.T) {
 	in.Type, in.mode.Unattended = web.JSON, runs.Forever
 	const request, body = `owner "alice" "shop" "sell" "application/json" true `, `{"b":10.0, "a":"1.0"}`
 	asSent, asEarlierGo := sha256.Sum256([]byte(request+body)), sha256.Sum256([]byte(request+`{"b":10, "a":"1.0"}`))
-	if got := in.hashes("alice", nil, []byte(body), false); got[0] != asSent {
+	if got := in.hashes("alice", nil, []byte(body), "plain"); got[0] != asSent {
 		t.Errorf("the hashes are %x, want %x first", got, asSent)
 	}
-	if got := in.hashes("alice", nil, []byte(body), true); got[0] != asEarlierGo || got[1] != asSent {
+	if got := in.hashes("alice", nil, []byte(body), "go"); got[0] != asEarlierGo || got[1] != asSent {
 		t.Errorf("the hashes for Go are %x, want %x and %x first", got, asEarlierGo, asSent)
 	}
 }

@@ -155,7 +155,7 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	}
 	g.warnOfClaimedOwner(r, in.Name)
 	c.work = in.work(body.Data, timeout)
-	keepPlain(&c.work, r.Header)
+	setFormat(&c.work, r.Header)
 	if to.upload != nil { // The body has only the start of the argument.
 		c.work.Bytes, c.work.Upload = nil, to.upload.value
 	}
@@ -235,8 +235,7 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		return request, err
 	}
 	if in.Key != "" || in.mode.Run != (identity.UUID{}) {
-		_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // An invalid type declares nothing.
-		request = in.hashes(keyOwner(r.Context()), r.URL.Query(), b.Data, parameters["format"] == "go")
+		request = in.hashes(keyOwner(r.Context()), r.URL.Query(), b.Data, formatOf(r.Header, b.Data, in.Type == web.Bytes))
 	}
 	switch in.Type {
 	case web.Bytes: // Bytes are passed on as they are.

@@ -92,6 +92,7 @@ func (g *Gateway) listRuns(ctx context.Context, in *api.Filter) (*output[Runs], 
 
 type getRunInput struct {
 	RunID
+	RawHeaders
 	Wait  string `query:"wait" doc:"Answer when the run is over, or after this time, like 30s. Waiting does not count as being attached."`
 	Tree  bool   `query:"tree" doc:"Add the member tree. With wait, answer when the run and all of its descendants are over."`
 	Calls bool   `query:"calls" doc:"The id may also be that of a failed call. The answer then has the member call."`
@@ -152,7 +153,10 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (*output[RunState
 	if run.State == journal.RunFailed && run.Kept && mayRead {
 		end = endOfFailure(ctx, n, run)
 	}
-	state := api.Describe(ctx, n, end)
+	state, err := describeFor(ctx, in.header, n, end)
+	if err != nil {
+		return nil, api.Explain(err)
+	}
 	state.Tree = tree
 	if ctx.Value(awaitedKey{}) != nil {
 		state.Arguments, state.Summary = nil, ""

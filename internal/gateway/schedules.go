@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -79,6 +80,7 @@ func (g *Gateway) listSchedules(ctx context.Context, in *listSchedulesInput) (*o
 type putScheduleInput struct {
 	Name string `path:"name" doc:"Letters, digits, dots, colons, hyphens and underscores. Each owner has names of their own."`
 	api.Claim
+	RawHeaders
 	Body schedules.Definition
 }
 
@@ -90,6 +92,9 @@ func (g *Gateway) putSchedule(ctx context.Context, in *putScheduleInput) (*outpu
 	if err != nil {
 		return nil, err
 	}
+	w := job.Work{Spec: job.Spec{Arg: in.Body.Arg}}
+	setFormat(&w, in.header)
+	in.Body.Arg, in.Body.Format = w.Arg, w.Format
 	ctx, stop := context.WithTimeout(g.withOrigin(ctx, n, true), endTimeout)
 	defer stop()
 	state, err := schedulesOf(ctx, n).Put(ctx, in.Name, &in.Body)

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // An Attempt is one request to an actor. Each attempt is a context of its own.
@@ -187,6 +188,7 @@ func (r atActor) argument(ctx context.Context, spec *Spec, kind Kind) (arg value
 // callFunction calls the endpoint of spec as a function, and stores the result in r.end. With OnlyCBOR, the argument
 // and the result pass through without conversion.
 func (r atActor) callFunction(ctx context.Context, spec *Spec) (err error) {
+	ctx = work.WithFormat(ctx, spec.Format)
 	if r.work.Expect == OnlyCBOR {
 		r.end.CBOR, err = cluster.Func[value.CBOR, value.CBOR](spec.Endpoint).Call(ctx, r.portal, spec.Arg)
 		return err
@@ -214,7 +216,7 @@ func (r atActor) openTask(ctx context.Context, spec *Spec) error {
 		return err
 	}
 	task := cluster.Task[value.Data, value.Undecoded, value.Data, value.Undecoded, value.Undecoded](spec.Endpoint)
-	r.end.Result, err = Open(ctx, r.withBackpressure(), task, arg, r.serveTask)
+	r.end.Result, err = Open(work.WithFormat(ctx, spec.Format), r.withBackpressure(), task, arg, r.serveTask)
 	return err
 }
 

@@ -23,6 +23,9 @@ import (
 type Spec struct {
 	Endpoint string
 	Arg      []byte `cbor:",omitempty"` // JSON.
+	// Format is that of the argument and the answers; see package tagged. It is empty for work from an earlier release.
+	// Managers of those refuse unknown fields, so it travels with the call.
+	Format string `cbor:"-"`
 	// If not nil, the endpoint's program runs as an [Exec], without Arg.
 	Program *ExecArgs `cbor:",omitempty"`
 	NoInput bool      `cbor:",omitempty"` // The work finds its input ended.

@@ -59,8 +59,10 @@ class After(_Ended):
             raise RuntimeError(f"read the results of earlier work: {why}")
         _, _, host, path = self._url.split("/", 3)
         connection = HTTPConnection(host, timeout=_AFTER_SILENCE)
+        reads = "tandem-values" if After._parse else "plain"
+        headers = {"Authorization": "Bearer " + self._token, "X-Tandem-Reads": reads}
         try:
-            connection.request("GET", f"/{path}?part={part}", headers={"Authorization": "Bearer " + self._token})
+            connection.request("GET", f"/{path}?part={part}", headers=headers)
             with connection.getresponse() as answer:
                 if answer.status != 200:
                     raise RuntimeError(f"read the results of earlier work: {json.load(answer).get('detail')}")

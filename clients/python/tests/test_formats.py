@@ -1,113 +1,124 @@
-"""Frames and archives, without a cluster."""
+"""A run records the format of its values, and each reader gets one that it knows."""
 
-import io
-import os
-import tarfile
-from pathlib import Path
+import json
+import shutil
+import sys
+import urllib.request
+from datetime import date
 
+import answers
 import pytest
+from support import ROOT
 
 import tandem
-from tandem import _archive, _fetch, _manifest, _wire
+from tandem import _wire
 
-
-def test_frames_may_be_cut_anywhere():
-    stream = b'{"type":"stdout","size":3}\n\n{\xff{"type":"stderr","value":"\xc3\xa9"}\n{"type":"end","size":0}\n'
-    for size in range(1, len(stream) + 1):
-        reader, got = _wire.FrameReader(), []
-        for start in range(0, len(stream), size):
-            reader.feed(stream[start : start + size])
-            got += [frame.get("value", frame.get("result")) for frame in iter(reader.next, None)]
-        assert got == [b"\n{\xff", "é".encode(), b""]
-
-
-@pytest.mark.parametrize(
-    ("line", "values"),
-    [
-        (b'{"type":"value","value":{"a":"\\n"}}', [0, {"a": "\n"}, 2]),
-        (b'{"type":"value","value":1,"seq":7}', None),
-        (b'{"type":"value","value":1},{"type":"value","value":1}', None),
-        (b'{"type":"value","value":', None),
-    ],
+LIKE_TAGS = {"a": {"$tuple": [1]}, "$exact": 1}
+PLAIN_STEP = (
+    "import worker\ndef show(job, _): return job.after.result\ndef echo(_, x): return x\nworker.serve(show, echo)"
 )
-def test_only_plain_values_are_parsed_together(line, values):
-    reader = _wire.FrameReader()
-    reader.feed(b'{"type":"value","value":0}\n%b\n{"type":"value","value":2}\n{"type":"value","value":3' % line)
-    assert list(reader.values() or ()) == (values or [])
-    assert reader.next() == (None if values else {"type": "value", "value": 0})
 
 
-def unpack(wanted, *entries):
-    archive = io.BytesIO()
-    with tarfile.open(fileobj=archive, mode="w") as tar:
-        for name, kind, link in entries:
-            info = tarfile.TarInfo(name)
-            info.type, info.linkname, info.mode = kind, link, 0o4777
-            tar.addfile(info)
-    return _archive.unpack(archive, _fetch.Folder(Path("into"), _manifest.Manifest()), wanted)
-
-
-def file(name):
-    return name, tarfile.REGTYPE, ""
-
-
-def link(name, target):
-    return name, tarfile.SYMTYPE, target
+@pytest.fixture(scope="module")
+def cluster(command, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("steps")
+    pools = {"plain": {"command": [sys.executable, "-c", PLAIN_STEP], "dir": str(directory), "workers": 1}}
+    shutil.copy(ROOT / "worker/worker.py", directory)
+    with tandem.local(answers.app, pools=pools) as cluster:
+        yield cluster
 
 
 @pytest.fixture
-def outside(tmp_path):
-    """Makes the directory into, with links that lead to the directory outside, which must not change."""
-    outside = tmp_path / "outside"
-    outside.mkdir()
-    (outside / "file").write_text("mine")
-    Path("into").mkdir()
-    Path("into/old").symlink_to(outside)
-    Path("into/old-file").symlink_to(outside / "file")
-    yield outside
-    assert (os.listdir(outside), (outside / "file").read_text()) == (["file"], "mine")
+def client(cluster):
+    with cluster.client() as client:
+        yield client
 
 
-@pytest.mark.parametrize("entries", [[link("a/up", ".."), link("a/up/b", "../outside")], [file(".")]])
-def test_entries_that_no_directory_can_have_are_refused(outside, entries):
-    with pytest.raises(tandem.Error, match="will not unpack"):
-        unpack(["."], *entries)
+def ask(cluster, path, body=None, method=None, **headers):
+    headers = {"Accept": _wire.JSON, **{name.replace("_", "-"): value for name, value in headers.items()}}
+    request = urllib.request.Request(cluster.url + path, body and json.dumps(body).encode(), headers, method=method)
+    with urllib.request.urlopen(request) as answer:
+        return json.load(answer)
 
 
-def test_names_of_sent_files(outside):
-    Path("src").mkdir()
-    Path("src/a").touch()
-
-    def names(files, *exclude):
-        return [info.name for info, _ in _archive.collect(files, exclude)]
-
-    assert names(["./src/", "src/a", outside / "file"]) == ["src", "src/a", "file"]
-    assert names({".": "src", "b/c": b""}) == ["a", "b/c"]
-    assert names("src", "a") == names("src", "s*/a") == names("src", "/src/a") == ["src"]
-    assert names("src", "src/[!b]") == names("src", "src/[a-]") == names("src", "src/[]a]") == ["src"]
-    assert names("src", "/a") == ["src", "src/a"]
-    Path("src/.tandem-part-1").touch()
-    assert names("src") == ["src", "src/a"]
-    assert names("src/.tandem-part-1") == ["src/.tandem-part-1"]
-    with pytest.raises(FileNotFoundError):
-        names(".tandem-part-2")
-    with pytest.warns(UserWarning, match="leads out"):
-        assert names("into") == ["into"]
-    for files, text in ({"../a": b""}, "leads out"), ({"a": b"", ".": "src"}, "two files"):
-        with pytest.raises(ValueError, match=text):
-            names(files)
+def result_of(client, target, arg=None, **options):
+    run = client.wait(client.start(target, arg, queue=True, **options).id)
+    assert (run.state, run.reason, run.result_gone) == ("ok", "", False)
+    return run.result
 
 
-def test_a_pattern_that_ends_in_a_slash_excludes_only_directories():
-    Path("a/build").mkdir(parents=True)
-    Path("a/build/x").touch()
-    Path("a/y").touch()
-    Path("b").mkdir()
-    Path("b/build").symlink_to("../a")
-    Path("build").touch()
+@pytest.mark.parametrize("name", answers.VALUES)
+def test_others_read_what_a_plain_caller_gets(client, name):
+    run, want = getattr(answers, name).queue(), json.dumps(result_of(client, f"answers/{name}"))
+    assert json.dumps(client.wait(run.id).result) == want
+    assert json.dumps(result_of(client, "plain/show", after=run.id)) == want
+    assert repr(run.result()) == repr(getattr(answers, name).remote())
 
-    def names(exclude):
-        return [info.name for info, _ in _archive.collect(".", exclude)]
 
-    assert names("build/") == names(["*/build/"]) == names("/a/build/") == ["a", "a/y", "b", "b/build", "build"]
-    assert names("build") == ["a", "a/y", "b"]
+@pytest.mark.parametrize("name", answers.WITHOUT_JSON)
+def test_a_value_without_plain_json_is_an_error(cluster, client, name):
+    run = getattr(answers, name).queue()
+    assert run.result() == answers.WITHOUT_JSON[name][1]
+    state = ask(cluster, f"/v1/runs/{run.id}")
+    assert (state["state"], state["result_gone"], "result" in state) == ("ok", True, False)
+    assert "has no plain JSON" in state["no_plain_json"]
+    assert "hunter2" not in state["no_plain_json"]
+    assert "has no plain JSON" in client.wait(client.start("plain/show", queue=True, after=run.id).id).reason
+    with pytest.raises(tandem.Error, match="has no plain JSON"), client.attach(run.id) as job:
+        job.result()
+
+
+def test_streamed_values_are_plain(client):
+    run = answers.stream.queue()
+    with client.attach(run.id) as job:
+        assert (list(job), job.result()) == ([[1, "UE5H"], 1.0], "2026-01-02")
+    assert (list(run.stream()), run.result()) == ([(1, b"PNG"), 1.0], date(2026, 1, 2))
+    with pytest.raises(tandem.Error, match="has no plain JSON"), client.attach(answers.stream.queue(False).id) as job:
+        list(job)
+
+
+@pytest.mark.parametrize("value", [LIKE_TAGS, _wire.MAGIC_TEXT + "AAAA"], ids=["tags", "magic"])
+@pytest.mark.parametrize("target", ["plain/echo", "answers/echo"])
+def test_a_plain_value_that_looks_like_tags_stays(client, target, value):
+    run = client.wait(client.start(target, value if target == "plain/echo" else {"value": value}, queue=True).id)
+    assert (run.format, run.result) == ("plain", value)
+    assert result_of(client, "plain/show", after=run.id) == value
+    assert answers.earlier.options(after=run.id).queue().result() == repr(value)
+
+
+def test_a_plain_caller_cannot_pass_for_python(client):
+    with pytest.raises(tandem.BadRequest, match=r"'\$exact' is no parameter"):
+        client.call("answers/echo", {"value": {"$tuple": [1]}, "$exact": 1})
+
+
+def test_a_python_step_gets_its_own_types(client):
+    run = answers.echo.queue((1, date(2026, 1, 2)))
+    assert answers.earlier.options(after=run).queue().result() == repr((1, date(2026, 1, 2)))
+
+
+def test_the_earlier_package_sends_and_reads_tags(cluster, client):
+    arguments, earlier = {"value": {"$tuple": [1]}, "$exact": 1}, {"User_Agent": "tandem-python"}
+    id = ask(cluster, "/v1/actors/answers/echo", arguments, X_Tandem_Queue="true", Prefer="respond-async", **earlier)[
+        "id"
+    ]
+    assert client.wait(id).result == [1]
+    assert ask(cluster, f"/v1/runs/{id}", **earlier)["result"] == {"$tuple": [1]}
+
+
+def test_a_schedule_keeps_its_format(cluster, client):
+    answers.echo.schedule("tags", "@yearly", (1, b"PNG"))
+    assert answers.echo.attach(client.run_schedule("tags").last_run).result() == (1, b"PNG")
+    schedule = {"cron": "@yearly", "actor": "answers", "endpoint": "seconds", "arg": {"span": 5 * 10**9}}
+    ask(cluster, "/v1/schedules/go", schedule, "PUT", Content_Type="application/json; format=go")
+    assert client.wait(client.run_schedule("go").last_run).result == 5
+
+
+@pytest.mark.parametrize("queue", ["true", "false"])
+@pytest.mark.parametrize(("kind", "span"), [("application/json; format=go", 5 * 10**9), ("application/json", 5)])
+def test_a_run_and_its_retry_keep_the_unit_of_durations(cluster, client, queue, kind, span):
+    path = "/v1/actors/answers/seconds"
+    assert ask(cluster, path, {"span": span}, Content_Type=kind) == 5
+    options = {"X_Tandem_Queue": queue, "X_Tandem_Unattended": "forever", "Prefer": "respond-async"}
+    id = ask(cluster, path, {"span": span, "fails": True}, Content_Type=kind, **options)["id"]
+    assert "5.0 seconds" in client.wait(id).reason
+    assert "5.0 seconds" in client.wait(client.retry(id).id).reason

@@ -62,10 +62,12 @@ def test_the_content_type_or_the_earlier_package_declares_the_format(shop_cluste
 
 
 def test_the_earlier_package_may_have_another_user_agent(shop_cluster, monkeypatch):
-    monkeypatch.setattr(_wire, "_PACKED", "")
-    with shop_cluster.client(headers={"User-Agent": "mine"}) as client:
+    monkeypatch.setattr(_wire, "_TAGGED", "")
+    with shop_cluster.client(headers={"User-Agent": "mine", _wire.READS: ""}) as client:
         assert client.call("shop/size", _wire.Pieces([PACKED])) == 2
         assert client.wait(client.start("shop/size", _wire.Pieces([PACKED]), queue=True).id).result == 2
+        arguments = {"value": {"$tuple": [1]}, "$exact": 1}
+        assert client.wait(client.start("shop/echo", arguments, queue=True).id).result == {"$tuple": [1]}
 
 
 def test_lists_and_pages_have_no_tags(shop_cluster):

@@ -57,6 +57,8 @@ export interface Run<Result = unknown> {
   tick?: string;
   /** Whether the drain of its node has canceled it. */
   drained?: boolean;
+  /** How its caller has written the arguments: `plain`, `go`, or `tandem-values`. Releases up to 0.6 leave this out. */
+  format?: string;
   progress?: Progress;
   /** Why a queued run has not begun, if the servers can tell. */
   waits?: Wait;
@@ -82,6 +84,8 @@ export interface Run<Result = unknown> {
   result?: Result;
   /** Whether the run had a result that is no longer kept. */
   result_gone?: boolean;
+  /** Why the result of a Python function cannot be given as plain JSON. `result_gone` is then set, too. */
+  no_plain_json?: string;
   /** Of a run in the state `error`. Lists do not have it. */
   error?: RunError;
 }

@@ -30,7 +30,7 @@ type LocalCall struct {
 	owner    owner // The actor that runs the endpoint.
 	endpoint *Endpoint
 	caller   *identity.ActorID
-	origin   string        // See package work. The endpoint finds it once the call has expanded.
+	descent  work.Descent
 	turn     *mailbox.Turn // nil if the endpoint needs none.
 	deadline time.Time     // The caller's deadline, or zero.
 	label    atomic.Uint64 // The [stacks.Label] of the endpoint's goroutine.
@@ -71,8 +71,8 @@ func (l *localCalls) remove(c *LocalCall) {
 // NewLocalCall begins a call of e, an endpoint of the actor o. It returns nil if the call might be refused, which
 // only the ordinary path can report. Otherwise the caller must have [LocalCall.Run] called. Only the deadline of ctx
 // is used here; Leave watches for its cancel. t is as for Run.
-func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox.Turn, caller *identity.ActorID, origin string) *LocalCall {
-	c := &LocalCall{host: h, owner: o, endpoint: e, caller: caller, origin: origin, turn: t}
+func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox.Turn, caller *identity.ActorID, descent work.Descent) *LocalCall {
+	c := &LocalCall{host: h, owner: o, endpoint: e, caller: caller, descent: descent, turn: t}
 	t.SetLazy(true) // Only a call that has expanded can be canceled.
 	if deadline, ok := ctx.Deadline(); ok {
 		c.deadline = deadline
@@ -216,7 +216,7 @@ func (c *LocalCall) makeSides() {
 	parent := NewParent(h, h.Here, actorcontext.Call, actorcontext.About{
 		Side: actorcontext.Parent, Me: *c.caller, Peer: *c.owner.Self(), Context: identity.New(), Endpoint: c.endpoint.Name,
 	}, h.Cfg.Buffer)
-	msg := parent.Opening(c, actorcontext.Call, nil, work.AppendDescent("", "", c.origin))
+	msg := parent.Opening(c, actorcontext.Call, nil, work.AppendDescent("", c.descent))
 	child, _ := NewChild(h, h.Here, c.owner, nil, c.endpoint, &msg, parent) // A new machine accepts any Call.
 	if c.returned.Load() {
 		// The endpoint has kept its ctx and uses it after returning. The sides only provide a ctx that is done, so
@@ -293,6 +293,8 @@ func (c *LocalCall) Value(key any) any {
 		return c.owner
 	case SelfKey:
 		return c.owner.Self()
+	case work.ReceivedKey:
+		return c.descent
 	// Only a side can answer these keys, so they expand the call.
 	case CurrentKey, endpointKey, shutdown.WaiterKey:
 	default:

@@ -105,12 +105,12 @@ func (n *Node) beginLocalCall(ctx context.Context, c *Call) *driver.LocalCall {
 		return nil
 	}
 	e := a.endpoint(c.Endpoint)
-	lineage, origin := work.Sends(ctx)
-	if e == nil || e.Func == nil || lineage != "" {
+	descent := work.Sends(ctx)
+	if e == nil || e.Func == nil || descent.Lineage != "" {
 		return nil
 	}
 	turn := mailbox.New(e.Mailbox, mailbox.Chain(ctx), a, me, e.Name)
-	call := driver.NewLocalCall(ctx, n.Host, a, e, turn, me, origin)
+	call := driver.NewLocalCall(ctx, n.Host, a, e, turn, me, descent)
 	if call != nil {
 		n.workers.run(job{e, call, turn, driver.Clone(c.Arg)}) // The endpoint may keep or modify its copy.
 	}

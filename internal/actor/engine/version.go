@@ -40,12 +40,11 @@ func (t *LinkTable) SupportsV3(ctx context.Context, id identity.NodeID) (isV3, k
 	}
 }
 
-// baggageFor returns the tracestate, baggage, lineage and origin of ctx, encoded, if the node id can read them. It may block as
+// baggageFor returns the tracestate, baggage and descent of ctx, encoded, if the node id can read them. It may block as
 // SupportsV3 does. Baggage must never make a call fail, so it is left out if it would take more than half a frame.
 func (t *LinkTable) baggageFor(ctx context.Context, id identity.NodeID) string {
-	lineage, origin := work.Sends(ctx)
 	state := trace.SpanContextFromContext(ctx).TraceState().String()
-	baggage := work.AppendDescent(work.PrependTracestate(state, telemetry.InjectBaggage(ctx)), lineage, origin)
+	baggage := work.AppendDescent(work.PrependTracestate(state, telemetry.InjectBaggage(ctx)), work.Sends(ctx))
 	if baggage == "" || len(baggage) > t.host.Port.MaxFrame()/2 {
 		return ""
 	}

@@ -17,8 +17,8 @@ type Carried struct {
 
 // CarriedBy returns what a call in ctx takes along.
 func CarriedBy(ctx context.Context) Carried {
-	lineage, origin := work.Sends(ctx)
-	return Carried{trace.SpanContextFromContext(ctx), telemetry.InjectBaggage(ctx), lineage, origin}
+	d := work.Sends(ctx)
+	return Carried{trace.SpanContextFromContext(ctx), telemetry.InjectBaggage(ctx), d.Lineage, d.Origin}
 }
 
 // Equal reports whether one call can carry both.

@@ -14,7 +14,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 const (
@@ -200,7 +202,7 @@ func (d *delivery) callOne(ctx context.Context, c engine.Call) error {
 		return form.Err
 	}
 	c.Arg = form.Arg
-	_, _, err = d.outbox.Node.Call(ctx, &c)
+	_, _, err = d.outbox.Node.Call(work.WithFormat(ctx, tagged.FormatGo), &c)
 	return err
 }
 

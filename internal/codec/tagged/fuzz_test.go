@@ -13,10 +13,13 @@ func FuzzShow_keepsJSONValid(f *testing.F) {
 		packed, _ := json.Marshal(data)
 		for _, text := range [][]byte{data, packed} {
 			before := bytes.Clone(text)
-			Summary(text)
-			ShowArguments(text)
+			Summary("", text)
+			ShowArguments("", text)
 			if got := NewView(func() bool { return true })(text); json.Valid(text) && !json.Valid(got) {
 				t.Errorf("%s is shown as %s", text, got)
+			}
+			if got, err := Plain(text); err == nil && json.Valid(text) && !json.Valid(got) {
+				t.Errorf("%s becomes %s", text, got)
 			}
 			if HasMagicText(Escape(text)) {
 				t.Errorf("%s passes for a packed value after Escape", text)

@@ -13,6 +13,8 @@ import (
 const (
 	maxDepth     = 64       // Each level reads its text again.
 	summaryInput = 16 << 10 // How many bytes of the arguments a summary looks at.
+
+	noteName = `"$fields.note"`
 )
 
 // Show returns a value of this format as plain JSON, for people. Bytes become base64 text. Secrets, arrays and data
@@ -30,8 +32,8 @@ func Show(text []byte) []byte {
 
 // ShowArguments returns the arguments of any run as plain JSON, for people; see [Show]. It returns those of another
 // format as they are.
-func ShowArguments(text []byte) []byte {
-	if !IsArguments(text) {
+func ShowArguments(format string, text []byte) []byte {
+	if !hasTags(format, text) {
 		return text
 	}
 	return withoutMark(Show(text))
@@ -39,11 +41,11 @@ func ShowArguments(text []byte) []byte {
 
 // Summary renders a run's arguments for people. It may return only the start, and leaves out bytes. It also takes the
 // summary that an earlier release has cut from the arguments.
-func Summary(text []byte) []byte {
+func Summary(format string, text []byte) []byte {
 	switch {
-	case HasMagicText(text):
+	case HasMagicText(text) && (format == "" || format == FormatTags):
 		text, _ = splitHead(fromText(text, summaryInput))
-	case !IsArguments(text):
+	case !hasTags(format, text):
 		return text
 	}
 	var p printer
@@ -66,7 +68,7 @@ type View func(text []byte) []byte
 func NewView(usesFormat func() bool) View {
 	usesFormat = sync.OnceValue(usesFormat)
 	return func(text []byte) []byte {
-		if !HasMagicText(text) && !mayHaveTags(text) || !usesFormat() {
+		if !DependsOnFormat(text) || !usesFormat() {
 			return text
 		}
 		if shown := Show(text); json.Valid(shown) {
@@ -84,6 +86,9 @@ func ShowTrace(trace string) string {
 	}
 	return trace[:start]
 }
+
+// DependsOnFormat reports whether JSON may have another meaning in [FormatTags] than as plain JSON.
+func DependsOnFormat(text []byte) bool { return HasMagicText(text) || mayHaveTags(text) }
 
 func mayHaveTags(text []byte) bool { return bytes.Contains(text, []byte(`"$`)) }
 
@@ -153,7 +158,7 @@ func (p *printer) object(text []byte, depth int) {
 	}
 	p.add("{")
 	for member := range items(text) {
-		if name, content := splitMember(member); name != `"$fields.note"` {
+		if name, content := splitMember(member); name != noteName {
 			p.next()
 			p.add(name + ":")
 			p.value(content, depth)

@@ -32,14 +32,14 @@ func TestArgumentsShowNoTags(t *testing.T) {
 		{packed(`{"a":{"$is:SecretStr":{"$secret":0}},"$exact":1}`, `"hunter2"`), `{"a":"(secret)"}`},
 		{packed(`{"a":{"$is:polars.DataFrame":{"arrow":{"$bytes":0}}},"$exact":1}`, "x"), `{"a":"(polars.DataFrame)"}`},
 	} {
-		for _, show := range []func([]byte) []byte{ShowArguments, Summary} {
+		for _, show := range []func([]byte) []byte{func(text []byte) []byte { return ShowArguments("", text) }, func(text []byte) []byte { return Summary("", text) }} {
 			if got := show([]byte(c[0])); string(got) != c[1] {
 				t.Errorf("%s shows as %s, want %s", c[0], got, c[1])
 			}
 		}
 		for end := range len(c[0]) { // Damage must cause no panic.
 			Show([]byte(c[0][:end]))
-			Summary([]byte(c[0][:end]))
+			Summary("", []byte(c[0][:end]))
 		}
 	}
 }
@@ -48,7 +48,7 @@ func TestSummaryOfLongArguments(t *testing.T) {
 	t.Parallel()
 	long := `{"a":{"$tuple":["` + strings.Repeat("x", 2*summaryInput) + `"]},"$exact":1}`
 	for _, text := range []string{long, packed(long, ""), packed(long, "")[:200] + "…"} {
-		if got := string(Summary([]byte(text))); !strings.HasPrefix(got, `{"a":["xxx`) {
+		if got := string(Summary("", []byte(text))); !strings.HasPrefix(got, `{"a":["xxx`) {
 			t.Errorf("the summary begins with %.40s", got)
 		}
 	}

@@ -2,11 +2,13 @@
 // as {"$tuple":[1,2]}. A value with bytes is packed: [Magic], the length of a head, the head, and the bytes. Runs keep
 // that as base64 text. The module _tagged of the Python package defines the format.
 //
-// Nodes pass such values on as they are. They only show them to people, and keep other bytes from passing for them.
+// Each job has a format, such as [FormatTags], which holds for its argument and its answers. A client names it in its
+// content type. It travels beside the argument, and a run stores it. Earlier releases record none: see [EarlierFormat].
 //
-// A client declares a packed argument in its content type. Between nodes and in the queue, it has no mark, as in earlier
-// releases. Instead, a plain argument that begins alike gets another encoding of the same value: see [Escape] and
-// value.AsPlain. Only a pool tells the difference, and passes it on to its worker.
+// Nodes pass values on as they are. A gateway makes them [Plain] for other readers, and [Show] is for people.
+//
+// Pools of earlier releases take any argument that begins with Magic for a packed one. So a plain argument that begins
+// alike also gets another encoding of the same value: see [Escape] and value.AsPlain.
 package tagged
 
 import (
@@ -16,11 +18,16 @@ import (
 	"slices"
 )
 
+// The formats of a job. They are stored, and are a part of the HTTP API and of the protocol of workers.
+const (
+	FormatPlain = "plain"         // Plain JSON, or bytes.
+	FormatGo    = "go"            // The same, but the argument is from Go, so a duration is a number of nanoseconds.
+	FormatTags  = "tandem-values" // JSON with tags, which may be packed.
+)
+
 const (
 	// Magic begins a packed value.
 	Magic = "\x89TANDEM\x00\x01"
-	// Format is the parameter "format" of the content type of a packed argument.
-	Format = "tandem-values"
 
 	magicText = `"iVRBTkRFTQAB` // Magic as JSON.
 	headStart = len(Magic) + 4
@@ -46,18 +53,6 @@ func Escape(text []byte) []byte {
 		return slices.Concat([]byte(`"\u0069`), trimmed[len(`"i`):])
 	}
 	return text
-}
-
-// IsArguments reports whether JSON or packed bytes are the arguments of a function in this format, whose last member is
-// "$exact". The function then answers in it, too. Gateways also recognize by this a client that declares no format.
-func IsArguments(data []byte) bool {
-	if HasMagicText(data) {
-		data = fromText(data, headEnd(fromText(data, headStart)))
-	}
-	if HasMagic(data) {
-		data, _ = splitHead(data)
-	}
-	return bytes.HasSuffix(data, []byte(`{"$exact":1}`)) || bytes.HasSuffix(data, []byte(`,"$exact":1}`))
 }
 
 // fromText decodes about size bytes of base64 in a JSON string, whose end may be missing.

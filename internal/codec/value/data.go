@@ -97,6 +97,13 @@ func (u Undecoded) IsBytes() bool {
 	return !u.isOld
 }
 
+// IsCBOR reports whether it is certain that the sender has sent CBOR, as Go does unless its reader asks for JSON.
+func (u Undecoded) IsCBOR() bool {
+	_, isBase64 := taggedIn(u.payload)
+	isOther := IsJSON(u.payload) || isBase64 || u.IsBytes()
+	return bytes.HasPrefix(u.payload, []byte(mark)) && !isOther
+}
+
 // SentBytes returns the value if it is certain that the sender has sent bytes, raw or as [Data.AsBase64].
 func (u Undecoded) SentBytes() (data []byte, ok bool) {
 	if data, ok := taggedIn(u.payload); ok {

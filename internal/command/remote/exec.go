@@ -123,7 +123,7 @@ func (e *execution) because(cause error) error {
 // work describes the job. Without an argument or input for an endpoint, it asks for a program first.
 func (e *execution) work() job.Work {
 	w := job.Work{Actor: e.Actor, Spec: job.Spec{
-		Endpoint: e.Endpoint, Avoid: e.placement.avoid(), Options: e.Options,
+		Endpoint: e.Endpoint, Format: tagged.FormatPlain, Avoid: e.placement.avoid(), Options: e.Options,
 		Unattended: e.Unattended, Kill: e.Kill, Batch: e.Batch, AtOnce: e.AtOnce, Repeats: e.Repeats,
 	}}
 	if e.Logs {

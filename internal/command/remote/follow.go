@@ -154,13 +154,16 @@ func (f *follower) follow(ctx context.Context) (runs.End, error) {
 	}
 }
 
-// viewOf returns the function that makes the tagged values of run readable, if its arguments show that it was called
+// viewOf returns the function that makes the tagged values of run readable, if it was called
 // with such values. Programs read the output, too, so in doubt values stay as they are.
 func viewOf(ctx context.Context, c Cluster, run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
+		if run.Format != "" {
+			return run.Format == tagged.FormatTags
+		}
 		ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 		defer stop()
-		return tagged.IsArguments(c.arguments(ctx, run))
+		return tagged.EarlierFormat(c.arguments(ctx, run)) == tagged.FormatTags
 	})
 }
 

@@ -27,6 +27,11 @@ const (
 	// Path is the prefix of the routes for runs.
 	Path = "/v1/runs"
 
+	// HeaderReads names the format that a client wants for the answers of runs. The default is plain.
+	HeaderReads = "X-Tandem-Reads"
+	// CodeNoPlain is the code of an answer that cannot be given as plain JSON.
+	CodeNoPlain = "no-plain-json"
+
 	apiVersion = "v1"
 	// argumentsTimeout is how long an answer waits for the arguments of a run, if it has everything else.
 	argumentsTimeout = 2 * time.Second
@@ -39,6 +44,7 @@ type RunState struct {
 	Arguments  json.RawMessage `json:"arguments,omitempty" doc:"The argument of the endpoint, or {\"args\": [...]} for a program, if the history has it. Only for its owner and admins. Any JSON."`
 	Result     json.RawMessage `json:"result,omitempty" doc:"The result of the endpoint, while it is kept, for clients that may read the output. Any JSON."`
 	ResultGone bool            `json:"result_gone,omitempty" doc:"The run had a result, and neither its node nor the history has it."`
+	NoPlain    string          `json:"no_plain_json,omitempty" doc:"Why the result of a Python function cannot be given as plain JSON. result_gone is then set, too."`
 	Error      *runs.Failure   `json:"error,omitempty" doc:"Why a run in the state error has failed. Only for its owner and admins."`
 	Stack      string          `json:"stack,omitempty" doc:"What the work has made of a cancel or a timeout: where it was, and its own error. Only for its owner and admins."`
 	Canceled   *int            `json:"canceled,omitempty" doc:"Only after the cancel of a batch: how many of its runs were canceled. The other members then describe its newest run."`

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -113,9 +114,9 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 	}
 }
 
-// header returns the user, the type, the key and the trace of the request.
+// header returns the user, the format that it reads, the type, the key and the trace of the request.
 func (t *try) header(ctx context.Context) http.Header {
-	h := http.Header{web.HeaderFor: {t.User}}
+	h := http.Header{web.HeaderFor: {t.User}, api.HeaderReads: {tagged.FormatPlain}}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
 	if h["Traceparent"] != nil && h["Tracestate"] == nil {
 		h["Tracestate"] = nil // That of the process belongs to another trace.
@@ -161,7 +162,7 @@ func (t *try) isFor(by, actor, endpoint string) bool {
 
 // spec returns the work of the request, without its options.
 func (t *try) spec() job.Spec {
-	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, NoInput: true}
+	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, Format: tagged.FormatGo, NoInput: true}
 	if c := t.Command; c != nil {
 		spec.Program = &job.ExecArgs{Args: c.Args, Dir: string(c.Dir), Env: make(map[string]string)}
 		for name, text := range c.Env {

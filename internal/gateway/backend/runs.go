@@ -99,6 +99,9 @@ func (t *try) wait(ctx context.Context) (a runapi.Answer, err error) {
 	if t.IsProgram && !state.Begun.IsZero() && state.State != journal.RunLost {
 		return t.outputOf(ctx, &state)
 	}
+	if state.NoPlain != "" {
+		return runapi.Fail(runapi.Misuse, "%s", state.NoPlain), nil
+	}
 	if state.State == journal.RunOK && state.ResultGone {
 		return runapi.Fail(runapi.NotFound, "the run %v has succeeded, but its result is no longer kept: store large results elsewhere, and return their address", t.Run), nil
 	}

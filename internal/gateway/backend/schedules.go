@@ -79,6 +79,7 @@ func (t *try) definition() (_ *schedules.Definition, a runapi.Answer) {
 		return nil, runapi.Fail(runapi.Misuse, "RunOptions: %v", wrong)
 	}
 	d := &schedules.Definition{Timing: queue.Timing(t.Timing), Actor: t.Actor, Endpoint: t.Endpoint, Arg: tagged.Escape(t.Arg), ScheduleOptions: o.ForSchedule()}
+	d.Format = spec.Format
 	if spec.Program != nil && !setProgram(d, spec.Program) {
 		return nil, runapi.Fail(runapi.BadArgument, "the Command of a schedule must be UTF-8: encode other bytes as hex")
 	}

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
@@ -319,6 +320,7 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	req.URL.RawQuery = r.query.Encode()
 	maps.Copy(req.Header, r.header)
 	req.Header.Set(web.HeaderFor, c.claim)
+	req.Header.Set(api.HeaderReads, tagged.FormatTags) // Commands show them to people. Programs replace this header.
 	more, _ := ctx.Value(headerKey{}).(http.Header)
 	maps.Copy(req.Header, more)
 	if !r.isForAnyPart {

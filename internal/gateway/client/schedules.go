@@ -43,7 +43,7 @@ func (s Schedules) Page(ctx context.Context, q schedules.Query) (page api.Schedu
 
 // Put adds a schedule, or replaces the one with that name.
 func (s Schedules) Put(ctx context.Context, name string, d *schedules.Definition) (state queue.ScheduleState, err error) {
-	r := request{method: http.MethodPut, path: pathSchedules + "/" + segment(name), header: http.Header{"Content-Type": {web.JSON}}}
+	r := request{method: http.MethodPut, path: pathSchedules + "/" + segment(name), header: http.Header{"Content-Type": {ContentType(web.JSON, d.Format)}}}
 	var body bytes.Buffer
 	encoder := json.NewEncoder(&body)
 	encoder.SetEscapeHTML(false) // The argument is stored as it arrives, and escapes would count against its limit.

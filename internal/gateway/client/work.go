@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -135,7 +136,7 @@ func (r *request) addOrder(spec *job.Spec) {
 func (c *Client) work(actor string, spec job.Spec) request {
 	r := request{
 		method: http.MethodPost, path: "/v1/actors/" + segment(actor) + "/" + segment(spec.Endpoint),
-		query: url.Values{}, header: http.Header{"Content-Type": {web.JSON}}, body: bodyOf(&spec),
+		query: url.Values{}, header: http.Header{"Content-Type": {ContentType(web.JSON, spec.Format)}}, body: bodyOf(&spec),
 	}
 	if spec.Program != nil {
 		r.path = "/v1/exec/" + segment(actor)
@@ -182,6 +183,14 @@ func (c *Client) work(actor string, spec job.Spec) request {
 		set("X-Tandem-Repeats", spec.Repeats.String())
 	}
 	return r
+}
+
+// ContentType returns the type of a request whose argument has that format; see package tagged.
+func ContentType(kind, format string) string {
+	if format == "" || format == tagged.FormatPlain {
+		return kind
+	}
+	return kind + "; format=" + format
 }
 
 func seconds(s float64) string { return strconv.FormatFloat(s, 'f', -1, 64) }

@@ -31,8 +31,8 @@ type page struct {
 // package tagged. Without the record of run, it assumes that they may be.
 func viewOf(ctx context.Context, client runs.Attacher, run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
-		record, err := client.Client().Record(ctx, run)
-		return err != nil || runs.MayBeTagged(&record)
+		format, _ := client.Client().FormatOf(ctx, run) // It is empty after an error.
+		return format == "" || format == tagged.FormatTags
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -54,7 +55,7 @@ func useTool(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 // work describes the job of c. An actor without the program gets the whole argument for its endpoint.
 func (c *toolCall) work() job.Work {
 	w := job.Work{Actor: c.tool.Actor, Spec: c.order, Waits: c.waits, Serve: c.collectStream}
-	w.Endpoint = c.tool.Endpoint
+	w.Endpoint, w.Format = c.tool.Endpoint, tagged.FormatPlain
 	if c.program == nil {
 		w.Arg = c.arg
 		w.NoInput = true // A call of a tool has no input besides its argument.

@@ -117,6 +117,7 @@ func (s served) acceptCall(ctx context.Context, arg value.Undecoded) (payload, e
 // program (isLines), which starts anew for each job. opener is the stream to the caller, or nil for a call.
 func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecoded) (payload, error) {
 	takeOver(ctx)
+	format := formatOf(ctx, sent)
 	arg, err := s.decodeArgument(sent, opener)
 	if err != nil {
 		return null, badArgument(s.name, err)
@@ -135,7 +136,7 @@ func (s served) acceptJob(ctx context.Context, opener *child, sent value.Undecod
 	if s.pool.entity != nil && opener != nil {
 		defer cluster.KeepAlive(ctx)()
 	}
-	return s.pool.runJob(ctx, s.name, arg, opener)
+	return s.pool.runJob(ctx, s.name, arg, format, opener)
 }
 
 // Drain drains the current endpoints of the pool, see [Entrance.Drain].

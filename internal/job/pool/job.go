@@ -37,6 +37,7 @@ type job struct {
 	grant    grant.Grant // What it may call. It is issued when a process gets the job.
 	endAfter func()      // Ends its right to read what it has waited for. It may be nil.
 	arg      payload
+	format   string   // That of arg; see package tagged. It is empty if a node of an earlier release has sent the job.
 	guard    *Guard   // nil unless the job is that of a run.
 	tracker  *Tracker // nil unless it is that of a run, or its caller watches its output.
 	opener   *child   // nil if the endpoint does not stream.
@@ -118,11 +119,11 @@ func badArgument(endpoint string, why error) error {
 
 // runJob checks that the caller may use the pool, runs one job, and returns its result. With the protocol Lines, the
 // job is a plain program, and arg holds its arguments and input. opener is the caller's stream, or nil for a call.
-func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, opener *child) (payload, error) {
+func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, format string, opener *child) (payload, error) {
 	if err := p.Admit(ctx); err != nil {
 		return null, err
 	}
-	j := &job{ctx: ctx, endpoint: endpoint, arg: arg, opener: opener}
+	j := &job{ctx: ctx, endpoint: endpoint, arg: arg, format: format, opener: opener}
 	if p.config().Protocol == Lines {
 		var run Run
 		text, err := asJSON(arg, maxFrameValue)
@@ -373,7 +374,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	f.Caller = j.info.Caller
 	f.CallerID = j.info.CallerID
 	// Plain keeps the worker from unpacking a value that only looks like packed Python arguments.
-	f.Plain = j.arg.IsPlain
+	f.Plain, f.Format = j.arg.IsPlain, j.format
 	// If the job belongs to a run, tell it which attempt it is, and how many retries are allowed.
 	j.tracker.addAttempt(f)
 	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {

@@ -314,7 +314,7 @@ func cancelAsJobsBegin(t *testing.T, jobs int) {
 	for n := range jobs {
 		ctx, cancel := context.WithCancelCause(s.ctx())
 		time.AfterFunc(time.Duration(n%100)*time.Microsecond, func() { cancel(errEnough) })
-		if got, err := s.pool.runJob(ctx, "linger", null, nil); !errors.Is(err, errEnough) {
+		if got, err := s.pool.runJob(ctx, "linger", null, "", nil); !errors.Is(err, errEnough) {
 			t.Errorf("linger = %v, %v, want %v", got, err, errEnough)
 		}
 		if st := s.pool.Stats(); st.Started != 1 {
@@ -329,7 +329,7 @@ func TestPool_J21_aJobThatIsCanceledBeforeNeverStarts(t *testing.T) {
 	s := open(t, Config{Workers: 1}.as("worker"))
 	ctx, cancel := context.WithCancelCause(s.ctx())
 	cancel(errEnough)
-	if got, err := s.pool.runJob(ctx, "linger", null, nil); !errors.Is(err, errEnough) {
+	if got, err := s.pool.runJob(ctx, "linger", null, "", nil); !errors.Is(err, errEnough) {
 		t.Errorf("linger = %v, %v, want %v", got, err, errEnough)
 	}
 	if st := s.pool.Stats(); st.Started != 1 || st.Idle != 1 {

@@ -175,7 +175,7 @@ func TestPool_aPlainCommandsBadArgument(t *testing.T) {
 			t.Errorf("%+v = %v, want a bad argument", run, err)
 		}
 	}
-	if _, err := s.pool.runJob(t.Context(), "run", payload{JSON: value.Text(strings.Repeat("\x01", 3<<20))}, nil); !errors.As(err, new(*cluster.TooLarge)) { // Each is six bytes of JSON.
+	if _, err := s.pool.runJob(t.Context(), "run", payload{JSON: value.Text(strings.Repeat("\x01", 3<<20))}, "", nil); !errors.As(err, new(*cluster.TooLarge)) { // Each is six bytes of JSON.
 		t.Errorf("18 MiB: %.200v", err)
 	}
 }

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -37,6 +39,16 @@ func decode(sent value.Undecoded) (v payload, err error) {
 	}
 	v.IsPlain = !isPacked && (tagged.HasMagic(v.Bytes) || tagged.MayHaveMagicText(v.JSON))
 	return v, err
+}
+
+// formatOf returns the format of sent, the argument of the endpoint that runs in ctx. Whoever passes on an argument
+// names its format. Go code names none for CBOR, so that calls between actors need not carry one.
+func formatOf(ctx context.Context, sent value.Undecoded) string {
+	format := work.ReceivedFormat(ctx)
+	if format == "" && sent.IsCBOR() {
+		return tagged.FormatGo
+	}
+	return format
 }
 
 // asJSON returns v as JSON, with bytes in base64. It fails if the JSON is longer than limit.

@@ -112,7 +112,7 @@ func (c Client) confirmEnd(ctx context.Context, run journal.Run) journal.Run {
 // they are too large, or if isPrivate says that the pool keeps them out of the history.
 func RecordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spec, isPrivate bool) *journal.RunRecord {
 	record := &journal.RunRecord{Key: spec.Key, Request: spec.Request, NoArgs: true, Run: journal.Run{
-		ID: id, Actor: actor, Endpoint: spec.Endpoint, By: by,
+		ID: id, Actor: actor, Endpoint: spec.Endpoint, By: by, Format: spec.Format,
 		Label: spec.Label, Batch: spec.Batch, Repeats: spec.Repeats, Priority: spec.Priority, Group: spec.Group,
 	}}
 	// Copy the references to other runs, such as the parent and the run to wait for.
@@ -166,7 +166,7 @@ func summaryOf(s *job.Spec) string {
 		if job.IsEmpty(s.Arg) {
 			return ""
 		}
-		text := tagged.Summary(s.Arg)
+		text := tagged.Summary(s.Format, s.Arg)
 		return string(text[:min(len(text), maxSummary)])
 	}
 	var words []string

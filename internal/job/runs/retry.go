@@ -27,6 +27,8 @@ type options struct {
 	Unattended time.Duration `json:"unattended,omitempty"`
 	Kill       bool          `json:"kill,omitempty"`
 	AtOnce     int           `json:"at_once,omitempty"`
+	// Format is also in the run, but registrars of release 0.6 drop it there.
+	Format string `json:"format,omitempty"`
 	// NoInput says that the input has ended before it had any data. HadInput says that it had some.
 	// [journal.RunRecord.HideStdin] changes both.
 	NoInput  bool `json:"no_input,omitempty"`
@@ -53,7 +55,7 @@ const maxOptions = 4 << 10
 func optionsOf(s *job.Spec) []byte {
 	o := options{
 		Options: s.Options, Unattended: s.Unattended, Kill: s.Kill, AtOnce: s.AtOnce, NoInput: s.NoInput,
-		Inputs: s.Inputs, HideResults: s.HideResults, Aliases: s.Aliases,
+		Inputs: s.Inputs, HideResults: s.HideResults, Aliases: s.Aliases, Format: s.Format,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -128,7 +130,7 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 	spec := job.Spec{
 		Options: o.Options, Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Kill: o.Kill,
 		Batch: run.Batch, AtOnce: o.AtOnce, Repeats: run.ID, Parent: run.Parent, Ancestors: run.Ancestors,
-		Inputs: o.Inputs, HideResults: o.HideResults,
+		Inputs: o.Inputs, HideResults: o.HideResults, Format: formatIn(record),
 	}
 	spec.Label, spec.Unique = run.Label, run.Unique
 	spec.Priority, spec.Group = run.Priority, run.Group

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -112,6 +113,7 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 // the request again without them, and only an exact repeat then finds the run.
 func (s Starter) askManager(ctx context.Context, manager *cluster.Portal, request StartRequest, call func(context.Context, StartRequest) error) error {
 	me, _ := cluster.Self(ctx)
+	ctx = work.WithFormat(ctx, request.Spec.Format)
 	// Each call needs an id of its own, because me.UUID is that of the run.
 	err := call(s.Node.As(ctx, me.Name, identity.New()), request)
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)

@@ -27,6 +27,7 @@ type StoredRequest struct {
 	Trace  traceContext `cbor:",omitzero"`
 	Origin string       `cbor:",omitempty"` // See package grant.
 	Entity string       `cbor:",omitempty"` // The address of its entity, if that differs from the name in its record.
+	Format string       `cbor:",omitempty"` // That of Spec, whose encoding lacks it.
 }
 
 // An Addition is a new run for the queue.
@@ -70,7 +71,7 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 
 // Inline returns the message that adds r to the queue, with the whole request inside. The run gets the trace of ctx.
 func (r *Addition) Inline(ctx context.Context) *queue.Add {
-	request, name := StoredRequest{Spec: r.Spec, Trace: traceOf(ctx), Origin: work.OriginOf(ctx)}, actorname.Canonical(r.Actor)
+	request, name := StoredRequest{Spec: r.Spec, Trace: traceOf(ctx), Origin: work.OriginOf(ctx), Format: r.Spec.Format}, actorname.Canonical(r.Actor)
 	if name != r.Actor {
 		request.Entity = r.Actor
 	}
@@ -143,6 +144,7 @@ func RequestOf(ctx context.Context, q *queue.Client, w *queue.Waiting) (r Stored
 	if err := queue.Unmarshal(data, &r); err != nil {
 		return r, fmt.Errorf("the store has a damaged request: %w", err)
 	}
+	r.Spec.Format = r.Format
 	return r, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -192,6 +193,7 @@ func (c Client) scheduleOf(name string, timing queue.Timing, actor string, spec 
 func forTicks(name string, spec job.Spec) job.Spec {
 	spec.Unattended, spec.NoInput = runs.Forever, true
 	spec.Group = "schedule " + name
+	spec.Format = cmp.Or(spec.Format, tagged.FormatPlain)
 	return spec
 }
 

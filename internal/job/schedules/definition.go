@@ -35,6 +35,8 @@ type Definition struct {
 	Args     []string          `json:"args,omitempty" doc:"In place of arg, the arguments of a program."`
 	Env      map[string]string `json:"env,omitempty" doc:"More variables for the program. Its pool must allow them."`
 	Dir      string            `json:"dir,omitempty" doc:"The working directory of the program. Its pool must allow that."`
+	// Format is that of Arg, and plain if it is empty; see package tagged. A request names it in its content type.
+	Format string `json:"-"`
 	runopt.ScheduleOptions
 }
 
@@ -48,7 +50,7 @@ func (d *Definition) Check(name string) error {
 // work validates d, and returns the work that its runs do. Args, Env or Dir select a program, and Arg a function. With none
 // of these, the work is tried as a program first, and then as a function with the argument null.
 func (d *Definition) work(name string) (*job.Work, error) {
-	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg}}
+	w := &job.Work{Actor: d.Actor, Spec: job.Spec{Endpoint: d.Endpoint, Arg: d.Arg, Format: d.Format}}
 	// The limit below counts only these options.
 	w.Options = runopt.Options{Retries: d.Retries, RequeueOnDrain: d.RequeueOnDrain, Priority: d.Priority, Label: d.Label, Unique: d.Unique}
 	isProgram := len(d.Args)+len(d.Env)+len(d.Dir) > 0

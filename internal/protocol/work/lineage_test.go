@@ -11,14 +11,16 @@ func TestLineage_reachesOnlyTheCalledEndpoint(t *testing.T) {
 	t.Parallel()
 	const lineage, origin = "01ab 02cd ", "b3JpZ2lu"
 	for sent, want := range map[string]string{"": "", "a=1": "a=1", "a=1,b=" + strings.Repeat("x", maxBaggage-10): "a=1"} {
-		sentLineage, sentOrigin := Sends(WithLineage(WithOrigin(t.Context(), origin), lineage))
-		text := AppendDescent(sent, sentLineage, sentOrigin)
+		text := AppendDescent(sent, Sends(WithLineage(WithOrigin(WithFormat(t.Context(), "go"), origin), lineage)))
 		ctx, got := CutDescent(t.Context(), text)
 		if got != want || ReceivedLineage(ctx) != lineage || OriginOf(ctx) != origin {
 			t.Errorf("the endpoint gets %.20q, %q and %q, want %q, %q and %q", got, ReceivedLineage(ctx), OriginOf(ctx), want, lineage, origin)
 		}
-		if l, o := Sends(ctx); l+o != "" {
-			t.Errorf("the endpoint sends %q and %q", l, o)
+		if format := ReceivedFormat(ctx); format != "go" {
+			t.Errorf("the endpoint gets the format %q, want go", format)
+		}
+		if d := Sends(ctx); d != (Descent{}) {
+			t.Errorf("the endpoint sends %q", d)
 		}
 		if old, _ := baggage.Parse(text); old.String() != want {
 			t.Errorf("a node of release 0.4 reads %.20q, want %q", old, want)

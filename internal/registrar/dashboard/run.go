@@ -93,7 +93,7 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 	}
 	// The argument true also fetches the result, from the run's node if necessary.
 	c := d.contentsOf(ctx, run, true)
-	details.Arguments, details.ArgumentsCut = clipValue(tagged.ShowArguments(c.args))
+	details.Arguments, details.ArgumentsCut = clipValue(tagged.ShowArguments(run.Format, c.args))
 	details.Result, details.ResultCut = clipValue(d.formatterFor(run)(c.end.Result))
 	details.ArgumentsGone, details.ResultGone = c.noArgs, c.end.NoResult && c.incomplete == nil
 	// Doubt tells the user why parts may be missing. It is empty if all reads succeeded.
@@ -102,10 +102,13 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 }
 
 // formatterFor returns a function that formats the result and the messages of run for people. Values may use the
-// encoding of package tagged for types that JSON lacks. Only the run's record tells whether they do, so the callback
-// reads it on demand. A failed read counts as a missing record.
+// encoding of package tagged for types that JSON lacks. For a run of an earlier release, only its record tells
+// whether they do, so the callback reads it on demand. A failed read counts as a missing record.
 func (d *Dashboard) formatterFor(run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {
+		if run.Format != "" {
+			return run.Format == tagged.FormatTags
+		}
 		record, _ := d.cfg.History.ReadRecord(queue.RecordID(&run))
 		return runs.MayBeTagged(record)
 	})

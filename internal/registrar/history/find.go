@@ -403,7 +403,7 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 }
 
 // untagSummary removes the tags that earlier releases have left in the summary of a Python function's run.
-func untagSummary(r *journal.Run) { r.Summary = string(tagged.Summary([]byte(r.Summary))) }
+func untagSummary(r *journal.Run) { r.Summary = string(tagged.Summary(r.Format, []byte(r.Summary))) }
 
 // Output returns the tail of the output of r, a run or a failed call. It asks the node if that still has the output
 // (r.Kept), and otherwise reads the stored record. Without a record, the output is nil.

@@ -22,7 +22,7 @@ def parse_line(own: App, text: bytes) -> Any:
         endpoint = app._endpoints.get(line.get("endpoint")) if app else None
         signature = endpoint.signature if endpoint else _untyped()
         read = signature.read_returned if endpoint and endpoint.streams else signature.read_result
-        line["result"] = read(line.get("result"), None)
+        line["result"] = read(line.get("result"), line["format"] == _wire.TAGS if "format" in line else None)
     return line
 
 

@@ -25,7 +25,7 @@ from ._job import AsyncJob
 from ._map import AsyncResults
 from ._options import Options
 from ._queued import QueuedCall
-from ._tagged import as_argument, receive
+from ._tagged import receive
 
 if TYPE_CHECKING:
     from ._client import AsyncClient
@@ -130,7 +130,7 @@ class Caller:
         arguments = self.options._replace(on_behalf_of=None, replace=bool(self.options.replace))._asdict()
         arguments.update(arguments.pop("background"))
         del arguments["logs"]  # A run keeps them.
-        return await client.start(self.endpoint.target, as_argument(message), queue=queue, **arguments)
+        return await client.start(self.endpoint.target, _wire.as_argument(message), queue=queue, **arguments)
 
     async def _in_room(
         self, deadline: float, work: Callable[..., Awaitable[T]], *args: Any, to_queue: bool = False
@@ -182,7 +182,7 @@ class Caller:
 
     async def _send(self, use: Callable[[AsyncJob[Any]], Awaitable[T]], message: Any, deadline: float) -> T:
         """Returns what use does for the first job that is not refused."""
-        message = as_argument(message)
+        message = _wire.as_argument(message)
         gateway, began = self.client._gateway.for_caller(), time.monotonic()
         if may_hang := self._may_hang(deadline):
             gateway = gateway.with_headers({"X-Tandem-Wait": "false"})

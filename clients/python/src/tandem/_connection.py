@@ -8,7 +8,7 @@ import weakref
 from collections.abc import AsyncGenerator
 from typing import TYPE_CHECKING, Any
 
-from . import _offline
+from . import _offline, _wire
 from ._errors import Timeout
 from ._io_blocking import complete
 
@@ -41,7 +41,8 @@ class Connection:
         return self._given or ({"use": "job"} if self.is_worker else {})
 
     def _adopt(self, client: AsyncClient) -> AsyncClient:
-        """Returns a new client. If it has found `tandem local`, later clients stay with that cluster."""
+        """Returns a new client, which reads tags. If it has found `tandem local`, later ones stay with that cluster."""
+        client._gateway = client._gateway.with_headers({_wire.READS: _wire.TAGS})
         if (saved := client._gateway.saved) and saved.is_local:
             self._local = saved
         return client

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import base64
 import dataclasses
 import inspect
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any
 
 from ._errors import NotFound
-from ._wire import Seconds
+from ._wire import Seconds, as_argument
 
 if TYPE_CHECKING:
     from ._calls import Caller
@@ -36,9 +35,7 @@ async def add_schedule(caller: Caller, name: str, cron: str | Cron, /, *args: An
     when = Cron(cron) if isinstance(cron, str) else cron
     if not isinstance(when, Cron):
         raise TypeError(f'a schedule takes its name, and then a text like "@daily" or a tandem.Cron, not {cron!r}')
-    message = caller.endpoint.signature.write_arguments(args, kwargs)
-    if isinstance(message, bytes):  # A schedule keeps JSON.
-        message = base64.b64encode(message).decode()
+    message = as_argument(caller.endpoint.signature.write_arguments(args, kwargs))
     options = {"unique": when.unique, "expires": when.expires, **_options_of(caller)}
     options.update(cron=when.expression, timezone=when.timezone and str(when.timezone), overlap=when.overlap)
     return await caller.client.add_schedule(name, caller.endpoint.target, message, **options)

@@ -148,7 +148,7 @@ class Run:
     """Only `get_run` and `wait` return the whole arguments and the result."""
     result: Any
     result_gone: bool
-    """Whether result is None only because the cluster no longer has it."""
+    """Whether result is None only because the cluster no longer has it, or because it has no plain JSON."""
     priority: int = 0
     group: str = ""
     repeats: str = ""
@@ -187,6 +187,8 @@ class Run:
     """Why a queued run has not begun, if the servers can tell."""
     retried_as: str = field(default="", compare=False)
     """Of a run that did not succeed: the id of the run that repeats it, if the servers can tell."""
+    format: str = field(default="", compare=False)
+    """How its caller has written the arguments: plain, go, or tandem-values. Releases up to 0.6 leave it empty."""
 
     @property
     def is_over(self) -> bool:

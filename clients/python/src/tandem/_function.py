@@ -13,15 +13,14 @@ from typing_extensions import Concatenate, ParamSpec, Self, Unpack
 from . import _preset
 from ._background import RunOptions, headers_of
 from ._cron import Cron, add_schedule, remove_schedule
+from ._earlier import format_of_arguments
 from ._errors import BadValue, ConnectionLost, Error, OutputLost, Timeout, Unavailable
 from ._io import Work
 from ._io_blocking import complete
 from ._logs import Logs
 from ._options import Options
 from ._parent import _handler_job
-from ._signature import EXACT
-from ._tagged import is_packed
-from ._wire import LostAfter, Seconds
+from ._wire import TAGS, LostAfter, Seconds
 
 if TYPE_CHECKING:
     from ._calls import Caller
@@ -317,9 +316,9 @@ class FunctionRun(Generic[R]):
         """Reports whether the run answers with tags, if that is known. Callers in other languages get plain JSON."""
         if not self._endpoint.owns(run):
             raise ValueError(f"run {run.id} is of {run.actor}/{run.endpoint}, not of {self._endpoint.name}")
-        if run.arguments is None:  # There were none, or they are not kept.
+        if not run.format and run.arguments is None:  # There were none, or they are not kept.
             return None
-        return EXACT in run.arguments if isinstance(run.arguments, dict) else is_packed(run.arguments)
+        return (run.format or format_of_arguments(run.arguments)) == TAGS
 
 
 def _awaited_without_calls(id: str) -> list[Any]:

@@ -11,9 +11,10 @@ from typing import Any
 from . import _raised
 from ._around import Around
 from ._definition import Definition
+from ._earlier import format_of_arguments
 from ._errors import BadRequest, BadValue
-from ._signature import EXACT
-from ._tagged import frozen, is_packed
+from ._tagged import frozen
+from ._wire import PLAIN, TAGS
 
 
 def helper() -> Any:
@@ -47,15 +48,17 @@ class Invocation:
     """One run of a function. As a context manager, it describes the function's exception for the caller."""
 
     _refusal: BaseException | None = None  # Why the arguments are wrong.
-    _unread: tuple[dict[str, Any], Sequence[Any], bool] | None = None  # If the names were checked before the hooks.
+    _unread: tuple[dict[str, Any], Sequence[Any], str] | None = None  # If the names were checked before the hooks.
     _arguments: tuple[Sequence[Any], dict[str, Any], bool] | None = None  # If they were read before the hooks.
 
     def __init__(self, endpoint: Definition, job: Any, message: Any) -> None:
         self._endpoint, self._signature = endpoint, endpoint.signature
-        self._message, self._is_plain = message, job._is_plain
+        self._message = message
         self._may_move = getattr(job, "_may_move", False)  # A job in the form of release 0.5 never moves.
-        # Until the arguments are read, this is for the exception of a hook.
-        self._is_exact = EXACT in message if type(message) is dict else not self._is_plain and is_packed(message)
+        given = getattr(job, "_format", "")
+        self._format = given or (PLAIN if job._is_plain else format_of_arguments(message))
+        self._is_exact = self._format == TAGS
+        self._is_shared = bool(given) and job._is_run  # Nodes that name no format pass answers on as they are.
         if endpoint.named_by and type(message) is dict:
             job.function = str(message.get(endpoint.named_by, endpoint.name))
 
@@ -64,7 +67,7 @@ class Invocation:
         if not self._may_move:  # The error is final, so the hooks must see it.
             return self
         try:
-            self._unread = self._signature.check_names(self._message, self._is_plain)
+            self._unread = self._signature.check_names(self._message, self._format)
             if check := self._endpoint.check:
                 self._arguments = self._signature.read_values(*self._unread)
         except BadValue as error:
@@ -86,8 +89,8 @@ class Invocation:
     def call(self) -> Any:
         """Reads the arguments, and calls the function. It runs inside the hooks, which validators may need."""
         try:
-            unread = self._unread or self._signature.check_names(self._message, self._is_plain)
-            args, kwargs, self._is_exact = self._arguments or self._signature.read_values(*unread)
+            unread = self._unread or self._signature.check_names(self._message, self._format)
+            args, kwargs, _ = self._arguments or self._signature.read_values(*unread)
         except BadValue as error:
             refusal = self._refusal = mismatch(helper().BadRequest(str(error)))
             raise refusal from None
@@ -96,16 +99,16 @@ class Invocation:
     def result(self, value: Any) -> Any:
         """Returns the message for what the function has returned."""
         with after_work():
-            return self._signature.write_result(value, self._is_exact)
+            return self._signature.write_result(value, self._is_exact, self._is_shared)
 
     def message(self, value: Any) -> Any:
         """Returns the message for one value of a stream."""
-        return frozen(self._signature.write_result(value, self._is_exact))
+        return frozen(self._signature.write_result(value, self._is_exact, self._is_shared))
 
     def returned(self, value: Any) -> Any:
         """Returns the message for what a generator has returned."""
         with after_work():
-            return frozen(self._signature.write_returned(value, self._is_exact))
+            return frozen(self._signature.write_returned(value, self._is_exact, self._is_shared))
 
 
 def handler_of(endpoint: Definition) -> Callable[[Any, Any], Any]:

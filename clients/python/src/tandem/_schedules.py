@@ -68,7 +68,7 @@ class _Schedules:
         body.update(timeout=time_text(timeout), lost_after=time_text(lease), priority=priority, label=label)
         body.update(unique=unique, expires=time_text(expires))
         data = _wire.to_json({key: value for key, value in body.items() if value is not None})
-        request = Request("PUT", _wire.path("schedules", name), {"Content-Type": _wire.JSON}, data)
+        request = Request("PUT", _wire.path("schedules", name), {"Content-Type": _wire.json_type(arg)}, data)
         if recorder := _offline.recorder():
             return cast(Schedule, recorder._add_schedule(name, data))
         return await self._change_schedule(request)

@@ -16,12 +16,13 @@ import pydantic
 from pydantic.fields import FieldInfo
 from typing_extensions import NotRequired, TypedDict
 
-from . import _schema, _tagged
+from . import _earlier, _own_json, _schema, _tagged
 from ._classes import UNIONS, Declared
+from ._earlier import EXACT
 from ._errors import BadValue
 from ._values import CONFIG, Codec, warn_of
+from ._wire import FROM_GO, TAGS
 
-EXACT = "$exact"  # This member of an argument says that it has tags, and that the caller reads them, too.
 _UNSENT = "tandem.unsent"  # The only member of a generator's result if that cannot be sent. It says why.
 
 
@@ -110,7 +111,7 @@ class Signature:
 
     def _read(self, codec: Codec, message: Any, is_exact: bool | None) -> Any:
         if is_exact is None:
-            is_exact = _tagged.is_packed(message) or _tagged.has_tags(message)
+            is_exact = _earlier.format_of_answer(message) == TAGS
         dropped: set[str] = set()
         try:
             value = codec.read(*_unpack(message), dropped) if is_exact else codec.read_plain(message, dropped)
@@ -123,53 +124,56 @@ class Signature:
 
     # The worker's side
 
-    def read_arguments(self, message: Any, is_plain: bool = False) -> tuple[Sequence[Any], dict[str, Any], bool]:
+    def read_arguments(self, message: Any, format: str = "") -> tuple[Sequence[Any], dict[str, Any], bool]:
         """Returns the positional arguments, those by keyword, and whether the caller reads tags.
 
-        With is_plain, message is not packed, however it begins.
+        format is that of the job. It is empty if an earlier release has sent or stored message.
         """
-        return self.read_values(*self.check_names(message, is_plain))
+        return self.read_values(*self.check_names(message, format or _earlier.format_of_arguments(message)))
 
-    def check_names(self, message: Any, is_plain: bool) -> tuple[dict[str, Any], Sequence[Any], bool]:
+    def check_names(self, message: Any, format: str) -> tuple[dict[str, Any], Sequence[Any], str]:
         """Checks that message has the parameters, and returns what read_values takes. It runs no code of the app."""
-        data, parts = (message, ()) if is_plain else _unpack(message)
+        data, parts = _unpack(message) if format == TAGS else (message, ())
         if isinstance(data, (bytes, memoryview)) and self._parameters:  # The body of the request is the first argument.
             data, parts = {next(iter(self._parameters)): {"$bytes": 0}}, [data]
         if isinstance(data, str) and self._parameters:
             data = self._stored_bytes(data)
         if not isinstance(data := {} if data is None else data, dict):
             raise BadValue(f"the argument must be an object with the parameters of {self._name}{self._signature}")
-        is_exact = bool(data.pop(EXACT, False))
+        if format == TAGS:
+            data.pop(EXACT, None)
         if not self._required <= data.keys() <= self._codecs.keys():
             function = f"{self._name}{self._signature}"
             if unknown := data.keys() - self._codecs.keys():
                 raise BadValue(f"{min(unknown)!r:.80} is no parameter of {function}")
             raise BadValue(f"{min(self._required - data.keys())} is missing: it is a parameter of {function}")
-        return data, parts, is_exact
+        return data, parts, format
 
     def read_values(
-        self, data: dict[str, Any], parts: Sequence[Any], is_exact: bool
+        self, data: dict[str, Any], parts: Sequence[Any], format: str
     ) -> tuple[Sequence[Any], dict[str, Any], bool]:
+        is_exact, is_from_go = format == TAGS, format == FROM_GO
         if is_exact or parts:
             given = {name: self._codecs[name].read(value, parts) for name, value in data.items()}
         else:
-            given = {name: self._codecs[name].read_plain(value) for name, value in data.items()}
+            given = {name: self._codecs[name].read_plain(value, None, is_from_go) for name, value in data.items()}
         if self._is_ordinary:
             return (), given, is_exact
         bound = inspect.BoundArguments(self._signature, collections.OrderedDict(given))
         bound.apply_defaults()
         return bound.args, bound.kwargs, is_exact
 
-    def write_result(self, value: Any, is_exact: bool) -> Any:
-        return _write(self._result, value, is_exact)
+    def write_result(self, value: Any, is_exact: bool, is_shared: bool = False) -> Any:
+        """With is_shared, others than the caller may read it, as with a run."""
+        return _write(self._result, value, is_exact, is_shared)
 
-    def write_returned(self, value: Any, is_exact: bool) -> Any:
+    def write_returned(self, value: Any, is_exact: bool, is_shared: bool = False) -> Any:
         """A value that cannot be sent fails only those who ask for it. Most callers want only the stream."""
         if value is None:
             return None
         try:
             self._returned.prepare(self._name)
-            return _write(self._returned, value, is_exact)
+            return _write(self._returned, value, is_exact, is_shared)
         except (BadValue, TypeError) as error:
             return {_UNSENT: str(error)}
 
@@ -250,11 +254,14 @@ def _eager(hint: Any) -> Any:
     return hint
 
 
-def _write(codec: Codec, value: Any, is_exact: bool) -> Any:
+def _write(codec: Codec, value: Any, is_exact: bool, is_shared: bool) -> Any:
     if not is_exact:
         return codec.write_plain(value)
     parts: list[Any] = []
-    return _tagged.pack(codec.write(value, parts, with_secrets=True), parts)
+    data = codec.write(value, parts, with_secrets=True)
+    if is_shared:
+        parts += _own_json.parts_for(codec, value, data, parts)
+    return _tagged.pack(data, parts)
 
 
 def _unpack(message: Any) -> tuple[Any, Sequence[Any]]:

@@ -483,11 +483,6 @@ def frozen(message: Any) -> Any:
     return Pieces([bytes(piece) if type(piece) is memoryview else piece for piece in message._tandem_pieces])
 
 
-def as_argument(message: Any) -> Any:
-    """Returns a message in the form for which the client names the format in the content type."""
-    return Pieces([message]) if type(message) is bytes else message
-
-
 def _bytes_of(array: Any) -> Any:
     return array.ravel().view("u1").data if array.nbytes else b""
 

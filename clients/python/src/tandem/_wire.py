@@ -28,7 +28,10 @@ FRAMES = "application/vnd.tandem.frames"
 # This begins a packed value of a function; see _tagged. The last byte is the version.
 MAGIC = b"\x89TANDEM\x00\x01"
 MAGIC_TEXT = base64.b64encode(MAGIC).decode()  # As a run keeps it. Nine bytes have the same base64 whatever follows.
-_PACKED = "; format=tandem-values"  # Earlier gateways ignore a parameter, but would take another type for JSON.
+# The formats of a job, which hold for its argument and its answers. See Go's package tagged.
+PLAIN, FROM_GO, TAGS = "plain", "go", "tandem-values"
+READS = "X-Tandem-Reads"  # This header names the format that a client wants for the answers of runs.
+_TAGGED = f"; format={TAGS}"  # Earlier gateways ignore a parameter, but would take another type for JSON.
 _LIKE_PACKED = MAGIC, f'"{MAGIC_TEXT}'.encode()
 
 Frame = dict[str, Any]
@@ -60,6 +63,22 @@ class Pieces:
 
     def __bytes__(self) -> bytes:
         return b"".join(self._tandem_pieces)
+
+
+class _Tagged(dict[str, Any]):
+    """The arguments of a function, with tags."""
+
+
+def as_argument(message: Any) -> Any:
+    """Returns the arguments of a function in the form for which the client names the format in the content type."""
+    if type(message) is dict:
+        return _Tagged(message)
+    return Pieces([message]) if type(message) is bytes else message
+
+
+def json_type(arg: Any) -> str:
+    """Returns the content type of JSON that has the argument arg."""
+    return JSON + _TAGGED if isinstance(arg, (_Tagged, Pieces)) else JSON
 
 
 class Request:
@@ -110,15 +129,15 @@ def endpoint_request(target: Target, arg: Any) -> Request:
     if isinstance(arg, (bytes, bytearray, memoryview)):
         return _plain_request(url, BYTES, bytes(arg))
     if isinstance(arg, Pieces):
-        return Request("POST", url, {"Content-Type": BYTES + _PACKED}, arg)
-    return _plain_request(url, JSON, to_json(arg))
+        return Request("POST", url, {"Content-Type": BYTES + _TAGGED}, arg)
+    return run_request(target, arg)
 
 
 def run_request(target: Target, arg: Any) -> Request:
     """Is like endpoint_request for a run, whose argument is always JSON."""
-    url = path("actors", *split(target))
-    if isinstance(arg, Pieces):
-        return Request("POST", url, {"Content-Type": JSON + _PACKED}, to_json(bytes(arg)))
+    url = _endpoint_path(target if isinstance(target, str) else split(target))
+    if isinstance(arg, (_Tagged, Pieces)):
+        return Request("POST", url, {"Content-Type": json_type(arg)}, to_json(arg))
     return _plain_request(url, JSON, to_json(arg))
 
 
@@ -211,6 +230,8 @@ def _encode_argument(argument: str | bytes | os.PathLike[str]) -> bytes:
 
 
 def _as_json_type(value: Any) -> Any:
+    if isinstance(value, Pieces):
+        value = bytes(value)
     if isinstance(value, (bytes, bytearray, memoryview)):
         return base64.b64encode(value).decode()
     if hasattr(value, "tolist"):  # Scalars and arrays of numpy, and tensors.

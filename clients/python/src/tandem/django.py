@@ -163,7 +163,8 @@ class Backend(BaseTaskBackend):
         run, function = self._find_run(result_id)
         given: dict[str, Any] = {"task": run.label}
         if run.arguments is not None:
-            _, given, _ = function.options()._endpoint.signature.read_arguments(copy.deepcopy(run.arguments))
+            signature = function.options()._endpoint.signature
+            _, given, _ = signature.read_arguments(copy.deepcopy(run.arguments), run.format)
         task = find_task(given["task"]).using(**given.get("using") or {"backend": self.alias})
         attempts: list[Attempt | Run] = [*run.attempts, run]
         begun = [attempt for attempt in attempts if attempt.begun]

@@ -10,11 +10,13 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
 func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.Run, err error) {
+	s.Spec.Format = work.ReceivedFormat(ctx)
 	// Refuse commands and gateways of a release that is too old.
 	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
 		return run, err

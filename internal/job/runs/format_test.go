@@ -1,0 +1,35 @@
+package runs
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
+	"github.com/tandem-actors/tandem/internal/job"
+)
+
+func TestFormat_isInferredOnlyForEarlierReleases(t *testing.T) {
+	t.Parallel()
+	const marked = `{"a":1,"$exact":1}`
+	for _, c := range []struct {
+		name, format, arg string
+		isPrivate         bool
+		want              string
+	}{
+		{"plain with the mark", tagged.FormatPlain, marked, false, tagged.FormatPlain},
+		{"from Go", tagged.FormatGo, `5`, false, tagged.FormatGo},
+		{"private", tagged.FormatTags, marked, true, tagged.FormatTags},
+		{"earlier Python", "", marked, false, tagged.FormatTags},
+		{"earlier plain", "", `{"$tuple":[1]}`, false, tagged.FormatPlain},
+		{"earlier private", "", marked, true, ""},
+	} {
+		record := RecordOf(identity.New(), identity.ActorID{}, "alice", &job.Spec{Arg: []byte(c.arg), Format: c.format}, c.isPrivate)
+		if got := formatIn(record); got != c.want {
+			t.Errorf("%s: the format is %q, want %q", c.name, got, c.want)
+		}
+		record.Run.Format = "" // As a registrar of release 0.6 keeps it.
+		if spec, err := SpecOf(record, nil, true); !c.isPrivate && (err != nil || spec.Format != c.want) {
+			t.Errorf("%s: a retry has the format %q, %v; want %q", c.name, spec.Format, err, c.want)
+		}
+	}
+}
