@@ -60,7 +60,11 @@ func endpoint[Arg, Ret any](name string, streams bool, run func(context.Context,
 		if err := parseArg(call, &arg); err != nil {
 			return nil, &badRequest{error: fmt.Errorf("argument of %q: %w", name, err), mismatchOf: job}
 		}
-		return run(ctx, job, arg)
+		ret, err := run(ctx, job, arg)
+		if _, isFloat := any(ret).(float64); isFloat { // Its JSON depends on whether Ret is an interface.
+			return &ret, err
+		}
+		return ret, err
 	}}
 }
 

@@ -76,7 +76,8 @@ var floatWidths = [reflect.UnsafePointer + 1]int{reflect.Interface: 64, reflect.
 // checkInteger refuses an integer that would be rounded.
 func checkInteger(text []byte, t reflect.Type) error {
 	width := floatWidths[t.Kind()]
-	if width != 0 && text[0] != '"' && IsRounded(string(text), width) && !hasUnmarshaler(t) {
+	isForFloat := width != 0 && text[0] != '"'
+	if isForFloat && IsRounded(string(text), width) && !hasUnmarshaler(t) {
 		return fmt.Errorf("is the integer %.40s, which a float%d would round: declare an int64, a big.Int or a json.Number", text, width)
 	}
 	return nil
@@ -88,11 +89,16 @@ func hasLongInteger(text []byte) bool {
 	for i, c := range text {
 		if c-'0' > 9 {
 			start = i + 1
-		} else if i+1-start == len("16777217") && (start == 0 || strings.IndexByte("[,:- \t\r\n", text[start-1]) >= 0) {
+		} else if i+1-start == len("16777217") && mayBeginNumber(text[:start]) {
 			return true
 		}
 	}
 	return false
+}
+
+// mayBeginNumber reports whether the digits of a number may follow before.
+func mayBeginNumber(before []byte) bool {
+	return len(before) == 0 || strings.IndexByte("[,:- \t\r\n", before[len(before)-1]) >= 0
 }
 
 // IsRounded reports whether a JSON number is an integer that a float with that many bits does not hold. Below 10^21, Go
@@ -155,8 +161,9 @@ func (w *rewriter) copy(t reflect.Type) error {
 	}
 	t = jsonwalk.Indirect(t)
 	kind, first := t.Kind(), w.Rest[0]
-	isList := first == '[' && (kind == reflect.Slice || kind == reflect.Array || kind == reflect.Interface)
-	isObject := first == '{' && (kind == reflect.Map || kind == reflect.Struct || kind == reflect.Interface)
+	takesList := kind == reflect.Slice || kind == reflect.Array || kind == reflect.Interface
+	takesObject := kind == reflect.Map || kind == reflect.Struct || kind == reflect.Interface
+	isList, isObject := first == '[' && takesList, first == '{' && takesObject
 	if !isList && !isObject || hasUnmarshaler(t) {
 		text, err := w.change(w.Value(), t)
 		w.out = append(w.out, text...)

@@ -17,13 +17,14 @@ import (
 // fraction follows the digits of a whole float.
 const fraction = ".0"
 
-// Marshal is like [json.Marshal], but writes no float as an integer.
+// Marshal is like [json.Marshal], but writes a whole float with a fraction. It is the counterpart of [Unmarshal], which
+// puts each number into an interface as a float64. So such a float may have arrived as an integer, and gets no fraction.
 func Marshal(v any) ([]byte, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return nil, explain(err, v)
 	}
-	return MarkFloats(text, v), nil
+	return markFloats(text, v, false), nil
 }
 
 // AsFloat appends a fraction to a number that is written as an integer.
@@ -36,16 +37,19 @@ func AsFloat(number []byte) []byte {
 
 // isInteger reports whether a JSON value is a number without a fraction and an exponent.
 func isInteger(text []byte) bool {
-	return (text[0] == '-' || '0' <= text[0] && text[0] <= '9') && !bytes.ContainsAny(text, ".eE")
+	isNumber := text[0] == '-' || '0' <= text[0] && text[0] <= '9'
+	return isNumber && !bytes.ContainsAny(text, ".eE")
 }
 
 // MarkFloats returns text, which package json has written for v, with a fraction after each whole float. The output of
 // a marshaler stays as it is.
-func MarkFloats(text []byte, v any) []byte {
+func MarkFloats(text []byte, v any) []byte { return markFloats(text, v, true) }
+
+func markFloats(text []byte, v any, inInterfaces bool) []byte {
 	if text[0] == '"' {
 		return text
 	}
-	m := marker{Reader: jsonwalk.Reader{Rest: text}, text: text}
+	m := marker{Reader: jsonwalk.Reader{Rest: text}, text: text, inInterfaces: inInterfaces}
 	m.value(reflect.ValueOf(v))
 	if m.copied == 0 {
 		return text
@@ -58,15 +62,20 @@ type marker struct {
 	jsonwalk.Reader
 	text, marked []byte
 	copied       int
+	inInterfaces bool // Whether it marks a float64 that an interface holds.
 }
 
 // value reads the JSON of v. If v is the zero Value, it skips that.
 func (m *marker) value(v reflect.Value) {
 	for (v.Kind() == reflect.Interface || v.Kind() == reflect.Pointer) && !hasMarshaler(v) {
+		if v.Kind() == reflect.Interface && !m.inInterfaces && v.Elem().Kind() == reflect.Float64 {
+			m.Value()
+			return
+		}
 		v = v.Elem()
 	}
 	switch kind, first := v.Kind(), m.Rest[0]; {
-	case !v.IsValid() || first == '"' || !mayHoldFloat(v.Type()) || hasMarshaler(v):
+	case !v.IsValid(), first == '"', !mayHoldFloat(v.Type()), hasMarshaler(v):
 		m.Value()
 	case first == '[' && (kind == reflect.Slice || kind == reflect.Array):
 		for i := 0; m.Next(); i++ {

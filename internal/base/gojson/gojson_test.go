@@ -31,7 +31,7 @@ type (
 
 func (l level) MarshalJSON() ([]byte, error) { return json.Marshal(float64(l)) }
 
-func TestMarshal_writesNoFloatAsAnInteger(t *testing.T) {
+func TestMarkFloats_leavesNoFloatAsAnInteger(t *testing.T) {
 	t.Parallel()
 	for want, v := range map[string]any{
 		`10.0`: 10.0,
@@ -44,9 +44,23 @@ func TestMarshal_writesNoFloatAsAnInteger(t *testing.T) {
 		`{"::1":1.0}`:                                               map[netip.Addr]float32{netip.IPv6Loopback(): 1},
 		`[10,{"a":1},10]`:                                           []any{json.Number("10"), json.RawMessage(`{ "a": 1 }`), big.NewInt(10)},
 	} {
-		if got, err := Marshal(v); string(got) != want {
+		text, err := json.Marshal(v)
+		if got := MarkFloats(text, v); string(got) != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}
+	}
+}
+
+func TestMarshal_returnsTheIntegersThatUnmarshalHasPutIntoAnInterface(t *testing.T) {
+	t.Parallel()
+	const text = `{"Price":1.0,"More":[2,{"a":3}]}`
+	var v struct {
+		Price float64
+		More  any
+	}
+	err := Unmarshal([]byte(text), &v)
+	if got, _ := Marshal(v); err != nil || string(got) != text {
+		t.Errorf("got %s, %v", got, err)
 	}
 }
 

@@ -28,7 +28,10 @@ func explain(err error, v any) error {
 type finder struct{ steps int }
 
 func (f *finder) find(v reflect.Value, levels int) (path string, ok bool) {
-	if f.steps--; f.steps < 0 || levels < 0 || !v.IsValid() || hasMarshaler(v) {
+	if f.steps--; f.steps < 0 || levels < 0 {
+		return "", false
+	}
+	if !v.IsValid() || hasMarshaler(v) {
 		return "", false
 	}
 	switch v.Kind() {
