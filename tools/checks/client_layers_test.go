@@ -17,11 +17,11 @@ type clientLayer struct{ name, files string }
 
 var pythonLayers = []clientLayer{
 	{"base", "_background _data _errors _fork _io _logs _offline _options _order _parent _poll _preset _reason _retry _wire"},
+	{"values", "_classes _compare _digest _earlier _frames _json _libraries _marks _own_json _plain _plan _raised _schema _signature _tagged _values _walk"},
 	{"files", "_archive _decide _fetch _files _manifest _patterns"},
 	{"gateway", "_address _dial _gateway _http _job_gateway _outage _pin _route _saved _tls _token _trace"},
 	{"jobs", "_attach _cancel _feeder _job _map _program _queued _schedules _scope _start _submit"},
 	{"client", "_blocking _client _io_asyncio _io_blocking _loop"},
-	{"values", "_classes _compare _earlier _frames _libraries _marks _own_json _plan _raised _schema _signature _tagged _values _walk"},
 	{"apps", "_after _app _around _calls _claim _connection _cron _definition _docstring _endpoint _entity _function _handle _handler _kind"},
 	{"entry", "__init__ __main__ _asgi _code _code_hash _django_follower _django_test _django_worker _executor _local _serve _sources django pytest_plugin testing"},
 }

@@ -1,8 +1,10 @@
 """The app of test_background.py."""
 
 import contextvars
+import dataclasses
 import time
 from pathlib import Path
+from typing import Optional
 
 import shop
 
@@ -71,6 +73,16 @@ def learn() -> tuple[str, str]:
 @app.function
 def span(n: int) -> tuple[Path, bytes]:
     return Path(str(n)), bytes(n)
+
+
+@dataclasses.dataclass(frozen=True)
+class Stop:
+    number: int
+
+
+@app.function
+def tour(files: dict[str, bytes], numbers: Optional[set[int]] = None, stops: Optional[set[Stop]] = None) -> list[str]:
+    return list(files)
 
 
 @app.function

@@ -66,7 +66,7 @@ def test_errors_are_typed(client, connect):
 def test_wrong_use_fails_before_any_work(client):
     for kind, text, attempt in [
         (ValueError, "ACTOR/ENDPOINT", lambda: client.call("test")),
-        (TypeError, "not JSON", lambda: client.call("test/echo", {1, 2})),
+        (TypeError, "cannot be sent", lambda: client.call("test/echo", object())),
         (ValueError, "negative", lambda: client.call("test/echo", timeout=-1)),
         (ValueError, "control characters", lambda: client.call("test/echo", key="a\nb")),
         (FileNotFoundError, "missing", lambda: client.exec("gzip", input=Path("missing"))),

@@ -31,8 +31,8 @@ def test_results_and_errors(client):
     failure.cancel()
     with pytest.raises(tandem.BadRequest, match="returns a stream"):
         client.submit("test/mirror").result()
-    with pytest.raises(TypeError, match="not JSON"):
-        client.submit("test/echo", {1})
+    with pytest.raises(TypeError, match="cannot be sent"):
+        client.submit("test/echo", object())
 
 
 def test_programs(client):

@@ -34,7 +34,11 @@ def test_generated_values_arrive_the_same(seed):
 
 
 def is_widened(value, arrived):
-    """Reports whether only numbers have become equal ones of a wider type, or named tuples plain ones."""
+    """Reports whether only numbers have become equal ones of a wider type, or tuples plain ones or lists."""
+    if type(value) is tuple and type(arrived) is list:
+        value = list(value)
+    if isinstance(value, PurePosixPath) and type(arrived) is str:
+        return str(value) == arrived
     if isinstance(value, (list, tuple, dict)) and isinstance(value, type(arrived)) and len(value) == len(arrived):
         items = (list(v.items() if isinstance(v, dict) else v) for v in (value, arrived))
         return all(exactly(a) == exactly(b) or is_widened(a, b) for a, b in zip(*items))
@@ -123,7 +127,7 @@ def circle():
         (Iterable[int], iter([1]), "x"),
         (float, 2**53 + 1, "x"),
         (bool, 1, "x"),
-        (list[int], (1, 2), "x"),
+        (tuple[int, int], [1, 2], "x"),
         (dict[str, str], {"a": b"hunter2"}, "x.a"),
         (Annotated[str, pydantic.AfterValidator(str.strip)], " hunter2", "x"),
         (Annotated[int, pydantic.Field(gt=0)], 0, "x"),

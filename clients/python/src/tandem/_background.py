@@ -98,7 +98,8 @@ def _ids(work: Any) -> str:
         return _id(work)
     if not isinstance(work, Collection):  # Options are read more than once, which would exhaust a generator.
         raise TypeError(f"want a run, an id or a list of them, not {work!r:.80}")
-    return ",".join(_with_dashes(_id(run)) for run in work) or NO_RUNS
+    ids = [_with_dashes(_id(run)) for run in work]
+    return ",".join(sorted(ids) if isinstance(work, (set, frozenset)) else ids) or NO_RUNS  # Any process may repeat it.
 
 
 def _with_dashes(id: str) -> str:

@@ -64,6 +64,13 @@ class Caller:
         if app._is_loaded and is_blocking and _is_on_event_loop() and current_job():
             raise RuntimeError(f"a blocking call of {endpoint.name} would stop the worker's event loop: await its .aio")
 
+    def for_arguments(self, args: Any, kwargs: Any) -> Caller:
+        """Prepares for a single call or start with these arguments, and returns self."""
+        may_repeat = self.options.key is not None or self.options.background.get("id") is not None
+        if may_repeat and (headers := self.endpoint.signature.headers_for_repeats(args, kwargs)):
+            self.client = self.client.with_options(headers=headers)
+        return self
+
     async def call(self, message: Any) -> Any:
         deadline = self._deadline()
         sending = self._in_room(deadline, self._send, _result, message, deadline)

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterable, Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
 
-from . import _job, _offline, _outage, _parent, _preset, _saved, _scope, _trace, _wire
+from . import _job, _json, _offline, _outage, _parent, _preset, _saved, _scope, _trace, _wire
 from ._address import Verify
 from ._attach import Attachment
 from ._background import HasId, RunOptions, id_of, queue_seconds
@@ -151,6 +151,8 @@ class AsyncClient(_Schedules):
         """Calls "ACTOR/ENDPOINT", and returns its result.
 
         arg is a JSON value, or bytes. A Path, a file object or an iterator stands for its bytes.
+        A dataclass, a model, a datetime, a set or the like becomes the plain JSON that a function would answer, and so
+        does a Path within arg. What has no such form raises BadValue.
         After timeout seconds, the work is canceled. A repeated call with the same key gets the first one's answer.
         The target is split at its last slash. It may also be a pair, like (tandem.entity("room", key), "say").
         logs=True writes what the function prints to sys.stderr. A function in its place gets each piece as an Output.
@@ -355,7 +357,7 @@ class AsyncClient(_Schedules):
         Without queue, timeout also limits the start itself, with its wait for a worker.
         RunOptions has the options for retries, for later and unique runs, and for runs that wait for others.
         """
-        request = _wire.run_request(target, await read_argument(self._gateway.io, arg))
+        request = _json.request(_wire.run_request, target, await read_argument(self._gateway.io, arg))
         lease, options = _preset.expand(target, lost_after, background)
         _wire.add_lost_after(request, lease)
         order = Order(priority, group, replace, at_once, options)

@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from decimal import Decimal
 from functools import cached_property
 from itertools import repeat
+from pathlib import PurePath
 from typing import Any
 
 from pydantic import BaseModel
@@ -40,6 +41,7 @@ class Comparison:
     refuses_bool: Callable[[], bool]  # Whether a strict part of the annotation forbids a bool that became a number.
     reader: Reader | None = None
     exact: Collection[str] = ()  # Objects of libraries with other names have passed a serializer, so equality decides.
+    is_lax: bool = False  # Whether an original tuple may arrive as a list, and a path as text.
 
     difference = ""  # What differs although the values are equal.
     dropped: set[str] = dataclasses.field(default_factory=set)  # The fields of a result that its class lacks.
@@ -55,6 +57,10 @@ class Comparison:
         kind, reader = type(arrived), self.reader
         if sent is arrived or (type(sent) is kind in SIMPLE and sent == arrived):
             return
+        if self.is_lax and kind is list and type(sent) is tuple:
+            sent = list(sent)
+        elif self.is_lax and kind is str and isinstance(sent, PurePath):
+            sent = str(sent)
         if not reader and type(sent) is not kind:
             self._conversion(sent := sent.item() if is_scalar(sent) else sent, arrived)
         if not reader and kind in self.declared and type(sent) is kind:

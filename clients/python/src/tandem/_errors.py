@@ -124,6 +124,8 @@ class BadValue(Error, ValueError):
     Private and excluded fields are refused unless they would arrive equal. So are arrays of objects.
     An equal value may change its type: an int for a float, a number of numpy, a bytearray for bytes, or a subclass of a
     built-in type arrives as the plain type. A time keeps a ZoneInfo, and any other zone arrives as its offset.
+    A tuple for a list arrives as a list, and a path for a str as its text.
+    A client raises it for an argument or a message that has no form in plain JSON.
     """
 
     begun = False

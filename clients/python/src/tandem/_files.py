@@ -10,7 +10,7 @@ import select
 from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple, Protocol, Union
 
-from . import _wire
+from . import _json, _wire
 from ._errors import BadRequest
 from ._io import IO
 
@@ -48,7 +48,7 @@ def piece_of(value: Any, for_program: bool) -> Piece:
     if isinstance(value, (bytes, bytearray, memoryview)):
         return Piece(bytes(value), is_whole=not for_program)
     if not for_program:
-        return Piece(_wire.to_json(value) + b"\n", _wire.LINES)
+        return Piece(_json.encode(value, "message") + b"\n", _wire.LINES)
     if isinstance(value, str):
         return Piece(value.encode())
     raise TypeError(f"a program reads bytes or text, not {type(value).__name__}")

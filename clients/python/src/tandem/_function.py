@@ -429,7 +429,8 @@ class _Remote(Generic[P, R]):
         options = self._options
         if queue and (wait := self._endpoint.defaults.get("deploy_wait")):  # Old workers may not declare it.
             options = options._replace(background={"deploy_wait": wait, **options.background})
-        return self.attach(await self._endpoint.caller(options, is_blocking).start(message, queue))._started()
+        caller = self._endpoint.caller(options, is_blocking).for_arguments(args, kwargs)
+        return self.attach(await caller.start(message, queue))._started()
 
 
 class Function(_Remote[P, R], Generic[P, R, L]):
@@ -450,7 +451,7 @@ class Function(_Remote[P, R], Generic[P, R, L]):
 
     async def _call(self, is_blocking: bool, /, *args: Any, **kwargs: Any) -> Any:
         message = self._endpoint.signature.write_arguments(args, kwargs, shares=True)
-        return await self._endpoint.caller(self._options, is_blocking).call(message)
+        return await self._endpoint.caller(self._options, is_blocking).for_arguments(args, kwargs).call(message)
 
     @overload
     def map(

@@ -12,7 +12,7 @@ import time
 from collections.abc import AsyncIterator, Callable
 from typing import Any, Generic, TypeVar, cast
 
-from . import _errors, _scope, _trace, _wire
+from . import _errors, _json, _scope, _trace, _wire
 from ._cancel import cancel
 from ._data import Completed, Output
 from ._errors import BadRequest, Canceled, ConnectionLost, Error, NotFound, Timeout, Unavailable
@@ -137,7 +137,8 @@ class AsyncJob(Generic[V]):
         """Returns the request and the sources of its input. What can fail here fails before the work begins."""
         arg = self._arg if type(self._arg) in _PLAIN else await read_argument(self._io, self._arg)
         self._arg = None
-        return _wire.endpoint_request(self._target, arg), [] if self._input is None else [self._open(self._input)]
+        request = _json.request(_wire.endpoint_request, self._target, arg)
+        return request, [] if self._input is None else [self._open(self._input)]
 
     async def _outcome(self) -> Any:
         """Returns the result of work that has started or ended, for a caller that reads no values."""

@@ -9,13 +9,14 @@ from __future__ import annotations
 import collections
 import dataclasses
 from collections.abc import Collection, Mapping
+from pathlib import PurePath
 from typing import Any
 
 from pydantic import BaseModel
 
 from . import _libraries, _tagged
 from ._classes import SECRETS, Classes, Declared, is_record, origin
-from ._tagged import SIMPLE, Marked, Refused, at, attempt, each, is_scalar, named
+from ._tagged import PATHS, SIMPLE, Marked, Refused, at, attempt, each, is_scalar, named
 
 SEQUENCES = list, tuple, collections.deque
 SETS = set, frozenset
@@ -48,7 +49,7 @@ class Marker:
         if (name := _libraries.name_of(value)) and (self.is_inside or name in self.names):
             return self._of_library(name, value) if dumped is value else dumped
         if not (name := self.classes.name_of(kind)):
-            return self._items(value, dumped)
+            return _mark_path(value) if isinstance(value, PurePath) and dumped == value else self._items(value, dumped)
         if isinstance(value, SECRETS):
             return named(name, self.mark(value.get_secret_value(), value.get_secret_value()), _tagged.write_secret)
         if type(dumped) is kind or isinstance(value, (*SEQUENCES, dict)) or str(value) == str(dumped):
@@ -75,7 +76,8 @@ class Marker:
             if SIMPLE.issuperset(map(type, value.values())) and SIMPLE.issuperset(map(type, value)):
                 return dumped
             keys = dumped if value.keys() == dumped.keys() and SIMPLE.issuperset(map(type, value)) else value
-            return {self.mark(k, key): at(k, self.mark, value[k], dumped[key]) for k, key in zip(keys, dumped)}
+            marked = {self.mark(k, key): at(k, self.mark, value[k], dumped[key]) for k, key in zip(keys, dumped)}
+            return _with_noted_paths(marked) if self.is_explicit else marked
         if not isinstance(value, COLLECTIONS) or SIMPLE.issuperset(map(type, value)):
             return dumped
         if isinstance(dumped, SETS) and dumped == value:
@@ -112,6 +114,33 @@ class Marker:
         if kind in self.classes.in_unions and not self.is_explicit:
             note["class"] = kind.__name__
         return Marked(_tagged.write_noted, marked, note, self.classes.sees_all_keys) if note and marked else marked
+
+
+def _mark_path(path: PurePath) -> Marked:
+    """Marks a path whose class the annotation lacks."""
+    return Marked(_write_path, next(name for name, kind in PATHS.items() if isinstance(path, kind)), str(path))
+
+
+def _write_path(name: str, text: str, parts: list[Any]) -> Any:
+    return named(name, text)(parts)
+
+
+def _with_noted_paths(marked: dict[Any, Any]) -> Any:
+    """Turns the paths in a dict and its lists into text, and notes where they are. So older packages read that text."""
+    paths: dict[str, list[Any]] = {}
+
+    def as_text(item: Any, key: str, *indexes: int) -> Any:
+        if type(item) is list:
+            return [as_text(inner, key, *indexes, i) for i, inner in enumerate(item)]
+        if type(item) is not Marked or item.func is not _write_path:
+            return item
+        paths.setdefault(key, []).append([item.args[0], *indexes])
+        return item.args[1]
+
+    if not all(type(key) is str for key in marked):
+        return marked
+    fields = {key: as_text(item, key) for key, item in marked.items()}
+    return Marked(_tagged.write_noted, fields, {"paths": paths}, True) if paths else marked
 
 
 def _note_of(record: Any, sent: dict[str, Any], names: dict[str, str]) -> dict[str, Any]:

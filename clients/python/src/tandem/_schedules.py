@@ -8,7 +8,7 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, cast
 
-from . import _offline, _parent, _preset, _wire
+from . import _json, _offline, _parent, _preset, _wire
 from ._background import list_text, time_text
 from ._data import Schedule, parse_schedule
 from ._errors import BadRequest
@@ -67,7 +67,7 @@ class _Schedules:
         lease, body = _preset.expand(target, lost_after, body)
         body.update(timeout=time_text(timeout), lost_after=time_text(lease), priority=priority, label=label)
         body.update(unique=unique, expires=time_text(expires))
-        data = _wire.to_json({key: value for key, value in body.items() if value is not None})
+        data = _json.encode({key: value for key, value in body.items() if value is not None}, "")
         request = Request("PUT", _wire.path("schedules", name), {"Content-Type": _wire.json_type(arg)}, data)
         if recorder := _offline.recorder():
             return cast(Schedule, recorder._add_schedule(name, data))

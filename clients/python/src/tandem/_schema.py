@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import timedelta
 from decimal import Decimal
+from pathlib import PurePath, PurePosixPath, PureWindowsPath
 from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
@@ -124,13 +125,22 @@ class ForReading(Generator):
 
 
 def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool) -> bool:
-    """Reports whether built-in values have NaN, an infinity, or an object that pydantic cannot write as JSON."""
+    """Reports whether built-in values have NaN, an infinity, or else what pydantic cannot write as JSON."""
+    if isinstance(value, dict) and _may_repeat_key(value):
+        return True
     if isinstance(value, (dict, *COLLECTIONS)):
         items = value.values() if isinstance(value, dict) else value
         return any(has_special(item, declared, is_explicit) for item in items)
-    if is_explicit and _libraries.name_of(value):
+    if is_explicit and (_libraries.name_of(value) or type(value) in (PurePosixPath, PureWindowsPath)):
         return True
     return type(value) in declared or is_scalar(value) or (isinstance(value, float) and not math.isfinite(value))
+
+
+def _may_repeat_key(value: dict[Any, Any]) -> bool:
+    """Reports whether two keys may be the same in JSON, as 1 and "1" are. pydantic would drop one."""
+    if len(set(map(type, value))) < 2:
+        return False
+    return len({str(getattr(key, "value", key)).lower() for key in value}) < len(value)
 
 
 def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
@@ -150,9 +160,9 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
     if isinstance(value, COLLECTIONS):
         return [at(i, flatten, item, declared) for i, item in enumerate(value)]
     if not isinstance(value, dict):
-        return to_jsonable_python(value)
+        return str(value) if isinstance(value, PurePath) else to_jsonable_python(value)
     if len(keys := attempt("has a key that JSON lacks", to_jsonable_python, dict.fromkeys(value))) != len(value):
-        raise Refused("has two keys that are the same in JSON")
+        raise Refused("has two keys that are the same in JSON: give all keys one type")
     return {key: at(key, flatten, item, declared) for key, item in zip(keys, value.values())}
 
 

@@ -85,6 +85,12 @@ class Signature:
         """Is like write_arguments, but the message may be in pieces, so that large bytes are not copied."""
         return _tagged.frozen(self.write_arguments(args, kwargs, shares=True))
 
+    def headers_for_repeats(self, args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, str]:
+        """Returns what a request with an id or a key needs, so that equal arguments count as its repeat."""
+        from . import _digest  # Most workers do without hashlib.
+
+        return _digest.headers(self._codecs, self._bind(args, kwargs))
+
     def _bind(self, args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, Any]:
         if self._is_ordinary:  # inspect takes long for it.
             given = dict(zip(self._codecs, args), **kwargs)

@@ -22,7 +22,7 @@ import sys
 from collections.abc import Callable, Generator, Iterator, Sequence
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from pathlib import PurePath
+from pathlib import Path, PurePath, PurePosixPath, PureWindowsPath
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -44,6 +44,9 @@ MAX_FREE_ITEMS = 1 << 20
 
 _NAMED = "$is:"
 NOTE = "$fields.note"
+ITERATOR = "is an iterator, which cannot be sent: use a list"
+# These need no annotation. The first that fits gives a path its name.
+PATHS: dict[str, type[PurePath]] = {kind.__name__: kind for kind in (Path, PurePosixPath, PureWindowsPath)}
 
 # What Python and pydantic raise for a message that cannot be read.
 DAMAGE = ValueError, TypeError, LookupError, ArithmeticError, AttributeError, ImportError, RuntimeError
@@ -198,17 +201,23 @@ def _simplified(value: Any) -> Any:
     if isinstance(value, PurePath) or type(value).__module__ in ("ipaddress", "fractions"):
         return str(value)
     if isinstance(value, Iterator):  # Writing it would use it up.
-        raise Refused("is an iterator, which cannot be sent: use a list", is_final=True)
+        raise unsendable(value)
     try:
         return pydantic_core.to_jsonable_python(value)
     except (ValueError, TypeError):
-        raise _unsendable(value) from None
+        raise unsendable(value) from None
 
 
-def _unsendable(value: Any) -> Refused:
-    """Returns a refusal with the code that would make value travel."""
+def unsendable(value: Any, declaration: str = "") -> Refused:
+    """Returns a refusal with the code that would make value travel. declaration says what else would."""
     kind = type(value).__name__
-    declaration = f"a dataclass, a model or app.type({kind}, write=..., read=...)"
+    if hasattr(type(value), "casefold"):
+        return Refused("is a lazy string or the like, which cannot be sent: use str(value)")
+    if reader := next((name for name in ("getvalue", "read") if hasattr(value, name) and hasattr(value, "seek")), None):
+        return Refused(f"is a file of the type {kind}, which cannot be sent: use value.{reader}()", is_final=True)
+    if isinstance(value, Iterator):
+        return Refused(ITERATOR, is_final=True)
+    declaration = declaration or f"a dataclass, a model or app.type({kind}, write=..., read=...)"
     advice = next((code for method, code in _CONVERSIONS.items() if hasattr(type(value), method)), None)
     return Refused(f"has the type {kind}, which cannot be sent: use {advice + ', ' if advice else ''}{declaration}")
 
@@ -252,7 +261,7 @@ def _write_array(array: Any, parts: list[Any]) -> Any:
     from numpy.lib.format import dtype_to_descr
 
     if type(array) not in (numpy.ndarray, numpy.memmap):  # A subclass has more, such as a mask or a unit.
-        raise _unsendable(array)
+        raise unsendable(array)
     if array.dtype.hasobject:
         raise Refused(f"is an array with the dtype {array.dtype}, which cannot be sent: use value.tolist()")
     parts.append(array)
@@ -395,6 +404,12 @@ class Reader:
         for written, item in pairs:
             key = self.read(written)
             fields[key] = at(key, self.read, item)
+        for key, paths in self.note_of(fields).get("paths", {}).items():
+            for name, *indexes in paths:  # See _marks.
+                around, last = fields, key
+                for index in indexes:
+                    around, last = around[last], index
+                around[last] = PATHS[name](around[last])
         return fields
 
     def _take(self, index: int) -> Any:
@@ -455,7 +470,7 @@ def pack(data: Any, parts: Sequence[Any]) -> Any:
     """Returns the message for what write has returned. It may share the memory of arrays; see frozen."""
     if not parts and not (type(data) is str and data.startswith(MAGIC_TEXT)):
         return data
-    buffers = [_bytes_of(part) if is_array(part) else part for part in parts]
+    buffers = [bytes_of(part) if is_array(part) else part for part in parts]
     head = json.dumps([data, [len(buffer) for buffer in buffers]], separators=(",", ":")).encode()
     pieces: list[Any] = []
     small = bytearray(MAGIC + len(head).to_bytes(4, "big") + head)
@@ -483,7 +498,7 @@ def frozen(message: Any) -> Any:
     return Pieces([bytes(piece) if type(piece) is memoryview else piece for piece in message._tandem_pieces])
 
 
-def _bytes_of(array: Any) -> Any:
+def bytes_of(array: Any) -> Any:
     return array.ravel().view("u1").data if array.nbytes else b""
 
 

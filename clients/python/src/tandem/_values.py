@@ -46,14 +46,17 @@ class _Form(NamedTuple):
     is_explicit: bool = False  # Whether objects name their class.
     only_set: bool = False  # Whether unset fields are left out. No note reaches a model behind a serializer.
     is_last_resort: bool = False  # Whether objects of libraries name their class even if the annotation converts them.
+    is_lax: bool = False  # Whether a tuple may become a list, and a path text, because the annotation wants that.
 
 
 _EXPLICIT = _Form("python", is_explicit=True)
 _LAST_RESORT = _EXPLICIT._replace(is_last_resort=True)
+_LAX_FORM = _LAST_RESORT._replace(is_lax=True)
 # The order keeps each value in the form in which released packages send it. _needs_json relies on that.
 _FORMS = (
     *(_Form("python"), _Form("json"), _EXPLICIT, _EXPLICIT._replace(mode="json"), _Form("python", only_set=True)),
     *(_LAST_RESORT, _LAST_RESORT._replace(mode="json")),
+    *(_LAX_FORM, _Form("python", is_last_resort=True, is_lax=True)),
 )
 
 
@@ -85,6 +88,11 @@ class Codec:
             return Plan(self._adapter.core_schema, self._classes, self._declared)
         except (Unusual, *DAMAGE):  # The general way says what is wrong with the annotation.
             return None
+
+    @functools.cached_property
+    def may_list_sets(self) -> bool:
+        """Whether a set may travel as a list. With a plan, each keeps its tag."""
+        return not self._simple and self._classes.has_sets and self._plan is None
 
     def core_schema(self) -> Any:
         """Returns pydantic's schema for a tuple with one such value."""
@@ -134,15 +142,28 @@ class Codec:
                 written = self._write_as(value, parts, form, for_plain)
             except Refused as refused:
                 if refused.is_final and not equal:
-                    raise
+                    raise self._explained(value, refused) from None
                 refusals[form] = refused
                 continue
             if for_plain or not written.difference:  # Plain JSON has neither set fields nor dtypes.
                 return written
             equal = equal or written
         if not equal:
-            raise refusals[_LAST_RESORT]  # That form takes the most values, so it blames no field that could travel.
+            raise refusals[_LAX_FORM]  # That form takes the most values, so it blames no field that could travel.
         return equal
+
+    def _explained(self, value: Any, refused: Refused) -> Refused:
+        """Returns a refusal with better advice, if there is one. In pydantic's dump, a file is like any iterator."""
+        if refused.why == _tagged.ITERATOR:
+            try:
+                self.describe(value, [])
+            except Refused as own:
+                return own if own.path == refused.path else refused
+        return refused
+
+    def describe(self, value: Any, parts: list[Any]) -> Any:
+        """Returns value as JSON with tags, without pydantic. Each set keeps its tag. It is not for sending."""
+        return _tagged.write(Marker(self._classes, self._declared, True, _libraries.NAMES).mark(value, value), parts)
 
     def _write_as(self, value: Any, parts: list[Any], form: _Form, for_plain: bool) -> _Written:
         """Writes value in one form, and raises Refused unless it would arrive equal. It leaves parts as they were."""
@@ -173,11 +194,12 @@ class Codec:
             return self._refuses_bool(Reader(parts, self._make, is_own=True).read(written.data))
 
         comparison = self._comparison(refuses_bool)
-        comparison.exact = self._library_names(written.form)
+        comparison.exact, comparison.is_lax = self._library_names(written.form), written.form.is_lax
         comparison.check(value, written.arrived, written.arrived)
         written.difference = comparison.difference
         depends_on_type = written.form.mode == "json" or self._classes.has_serializer
         written.may_look_changed = comparison.has_converted if depends_on_type else comparison.has_converted_text
+        written.may_look_changed |= written.form.is_lax  # A receiver refuses a tuple for a list.
 
     def _comparison(self, refuses_bool: Callable[[], bool], reader: Reader | None = None) -> Comparison:
         """Returns a comparison that asks refuses_bool at most once, and only if a part of the annotation is strict."""
@@ -194,7 +216,7 @@ class Codec:
 
     def _marked(self, value: Any, form: _Form) -> Any:
         """Returns pydantic's dump of value, with the notes and class names of _marks."""
-        mode, is_explicit, only_set, _ = form
+        mode, is_explicit, only_set, *_ = form
         dumped = self._dump_or_keep(value, mode) if is_explicit else self._dump(value, mode, True, only_set)
         if is_explicit or self._classes.fields or self._declared:
             return Marker(self._classes, self._declared, is_explicit, self._library_names(form)).mark(value, dumped)
@@ -281,6 +303,8 @@ class Codec:
             return attempt(f"cannot be read as {name}", own.read, content)
         if name in _libraries.NAMES:
             return attempt(f"cannot be read as {name}", _libraries.read, reader, name, reader.read(content))
+        if name in _tagged.PATHS and name not in self._classes.by_name:
+            return _tagged.PATHS[name](content)
         if not (kind := self._classes.by_name.get(name)):
             raise Refused(f"has the type {name:.80}, which the receiver does not expect: it may have another version")
         data = reader.read(content if reader.dropped is None else self._without_unknown(kind, content))
@@ -325,20 +349,24 @@ class Codec:
         if type(value) in self._simple and is_plain(value):
             return value
         try:
-            written = self._write(value, [], for_plain=True)  # It checks that value fits its annotation.
-            if type(value) is bytes:
-                return value
-            value = written.arrived  # It has the types that the schema announces, such as 1 for True.
-            data = self._dump_or_keep(value, "python", round_trip=False)
-            is_special = bool(written.parts) or _schema.has_special(data, self._declared, written.form.is_explicit)
-            # In its mode for JSON, pydantic follows a type's own serializer, but it knows neither base64 nor numpy.
-            if not is_special:
-                return self._dump(value, "json")
-            if self._classes.has_json_serializer:  # It may hide something, so it must not be skipped.
-                return self._write_own_json(value)
-            return _schema.flatten(self._dump(value, "python"), self._declared)
+            return self.encode_plain(value)[1]
         except Refused as refused:
             raise self._bad(refused) from None
+
+    def encode_plain(self, value: Any) -> tuple[Any, Any]:
+        """Is like write_plain, but raises Refused. It first returns the value whose order the JSON has."""
+        written = self._write(value, [], for_plain=True)  # It checks that value fits its annotation.
+        if type(value) is bytes:
+            return value, value
+        value = written.arrived  # It has the types that the schema announces, such as 1 for True.
+        data = self._dump_or_keep(value, "python", round_trip=False)
+        is_special = bool(written.parts) or _schema.has_special(data, self._declared, written.form.is_explicit)
+        # In its mode for JSON, pydantic follows a type's own serializer, but it knows neither base64 nor numpy.
+        if not is_special:
+            return value, self._dump(value, "json")
+        if self._classes.has_json_serializer:  # It may hide something, so it must not be skipped.
+            return value, self._write_own_json(value)
+        return value, _schema.flatten(self._dump(value, "python"), self._declared)
 
     def _write_own_json(self, value: Any) -> Any:
         """Returns what the user's serializer for JSON writes, if that can be read back as value."""
