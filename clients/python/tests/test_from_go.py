@@ -144,6 +144,10 @@ def test_the_stored_bytes_of_a_run_reach_the_first_parameter() -> None:
 
     for function in size, maybe:
         assert Signature(function).read_arguments("AP8B")[1] == {"data": b"\0\xff\1"}
+    assert Signature(size).read_arguments(None, "go")[1] == {"data": b""}
+    assert Signature(maybe).read_arguments(None, "go")[1] == {}
+    with pytest.raises(BadValue, match="data is missing"):
+        Signature(size).read_arguments(None, "plain")
     for function in either, untyped:  # It may be text.
         with pytest.raises(BadValue, match="annotate data with bytes"):
             Signature(function).read_arguments("AP8B")

@@ -142,6 +142,8 @@ class Signature:
         data, parts = _unpack(message) if format == TAGS else (message, ())
         if isinstance(data, (bytes, memoryview)) and self._parameters:  # The body of the request is the first argument.
             data, parts = {next(iter(self._parameters)): {"$bytes": 0}}, [data]
+        if data is None and format == FROM_GO and self._needs_bytes():  # A run has a nil []byte as null.
+            data = ""
         if isinstance(data, str) and self._parameters:
             data = self._stored_bytes(data)
         if not isinstance(data := {} if data is None else data, dict):
@@ -182,6 +184,10 @@ class Signature:
             return _write(self._returned, value, is_exact, is_shared)
         except (BadValue, TypeError) as error:
             return {_UNSENT: str(error)}
+
+    def _needs_bytes(self) -> bool:
+        first = next(iter(self._parameters), "")
+        return first in self._required and self._codecs[first].takes_base64()
 
     def _stored_bytes(self, text: str) -> dict[str, Any]:
         """Returns the arguments for whole bytes, which a run has as base64. Only an annotation tells it from text."""
