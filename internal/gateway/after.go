@@ -51,7 +51,8 @@ func (g *Gateway) serveAfter(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", web.Lines)
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false)
-	wantsTags := readsTags(r.Header) || isEarlierApp(r.Header, grant.Of(ctx))
+	isEarlier := isEarlierApp(r.Header, grant.Of(ctx))
+	wantsTags := isEarlier || readsTags(r.Header)
 	ctx = asClient(grant.Everywhere(ctx), n)
 	err := reader.Read(ctx, query.Get("part"), max(0, from), func(end runs.End) (err error) {
 		run := &end.Run
@@ -61,6 +62,9 @@ func (g *Gateway) serveAfter(w http.ResponseWriter, r *http.Request) error {
 			line.Format, err = answers.formatOf(end.Result)
 		} else {
 			line.Result, err = answers.convert(end.Result)
+		}
+		if err == nil && isEarlier {
+			line.Result, err = forEarlierApp(line.Format, line.Result)
 		}
 		if err != nil {
 			return err

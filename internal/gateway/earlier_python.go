@@ -1,9 +1,15 @@
 package gateway
 
 import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -31,4 +37,45 @@ func isEarlierApp(h http.Header, granted *grant.Grant) bool {
 	isHTTPClient := h.Get("User-Agent") == "" && h.Get("Accept-Encoding") == "identity"
 	mayBeApp := granted != nil && granted.MayBeApp
 	return mayBeApp && isHTTPClient && h.Get(api.HeaderReads) == ""
+}
+
+// forEarlierApp returns a result in that format for such an app, which ignores the format and judges by the content. So a
+// plain value that it would take for tags is written in tags.
+func forEarlierApp(format string, result []byte) ([]byte, error) {
+	if format == tagged.FormatTags || tagged.EarlierAnswerFormat(result) != tagged.FormatTags {
+		return result, nil
+	}
+	if tagged.HasMagicText(result) {
+		head := slices.Concat([]byte("["), result, []byte(",[]]"))
+		return json.Marshal(append(binary.BigEndian.AppendUint32([]byte(tagged.Magic), uint32(len(head))), head...))
+	}
+	decoder := json.NewDecoder(bytes.NewReader(result))
+	decoder.UseNumber()
+	var v any
+	if err := decoder.Decode(&v); err != nil {
+		return nil, err
+	}
+	return json.Marshal(withPairs(v))
+}
+
+// withPairs writes each object in v that has a key like a tag as the tag $dict. It changes v.
+func withPairs(v any) any {
+	switch v := v.(type) {
+	case []any:
+		for i := range v {
+			v[i] = withPairs(v[i])
+		}
+	case map[string]any:
+		var pairs [][2]any
+		isLikeTag := false
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			v[key] = withPairs(v[key])
+			pairs = append(pairs, [2]any{key, v[key]})
+			isLikeTag = isLikeTag || strings.HasPrefix(key, "$")
+		}
+		if isLikeTag {
+			return map[string]any{"$dict": pairs}
+		}
+	}
+	return v
 }

@@ -1,5 +1,6 @@
 """A run records the format of its values, and each reader gets one that it knows."""
 
+import ast
 import json
 import shutil
 import sys
@@ -84,6 +85,7 @@ def test_a_plain_value_that_looks_like_tags_stays(client, target, value):
     assert (run.format, run.result) == ("plain", value)
     assert result_of(client, "plain/show", after=run.id) == value
     assert answers.earlier.options(after=run.id).queue().result() == repr(value)
+    assert ast.literal_eval(answers.as_released.options(after=run.id).queue().result()) == value
 
 
 def test_a_plain_caller_cannot_pass_for_python(client):
@@ -93,7 +95,8 @@ def test_a_plain_caller_cannot_pass_for_python(client):
 
 def test_a_python_step_gets_its_own_types(client):
     run = answers.echo.queue((1, date(2026, 1, 2)))
-    assert answers.earlier.options(after=run).queue().result() == repr((1, date(2026, 1, 2)))
+    for step in answers.earlier, answers.as_released:
+        assert step.options(after=run).queue().result() == repr((1, date(2026, 1, 2)))
 
 
 def test_the_earlier_package_sends_and_reads_tags(cluster, client):
