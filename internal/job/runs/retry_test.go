@@ -25,7 +25,7 @@ func TestSpecOf_givesTheSameRequest(t *testing.T) {
 	t.Parallel()
 	// A repeated run needs no AfterList, which the store has under After, and no Reach, because it replaces nothing.
 	// It is a request of its own, so it has no Aliases.
-	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[runopt.Options]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 46 {
+	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[runopt.Options]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 47 {
 		t.Errorf("a request has %d fields now; see to it that a repeated run gets the new ones", n)
 	}
 	env := map[string]string{"KEY": "hunter2", "EMPTY": ""}
@@ -39,7 +39,7 @@ func TestSpecOf_givesTheSameRequest(t *testing.T) {
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("<a b>"), {}}, Merge: true, Dir: "sub", Env: env}},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("a"), {0xff}}, Dir: "\xfe", Env: map[string]string{}}},
 	} {
-		want.Batch = identity.New()
+		want.Batch, want.Format = identity.New(), "go"
 		record := failedRecord(&want)
 		want.Repeats = record.Run.ID
 		if got, err := SpecOf(&record, env, false); err != nil || !reflect.DeepEqual(got, want) {
