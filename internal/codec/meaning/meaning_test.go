@@ -107,6 +107,8 @@ func TestOfTagged_isEqualForEqualValues(t *testing.T) {
 		{`{"$dict":[["a",1],[2,"b"]]}`},
 		{`{"$dict":[["a",{"n":1}],["a",1],["b",2]]}`, `{"$dict":[["b",{"n":1}],["b",2],["a",1]]}`},
 		{`{"$dict":[["a",{"n":2}],["a",1],["b",2]]}`},
+		{`[{"$dict":[["a",{"n":1}],["a",1]]}]`},
+		{`[[{"n":1}],{"$dict":[["a",1]]}]`},
 		{pack(two, "x", ""), asText, pack(`{"b":{"$bytes":0},"a":{"$bytes":1}}`, "", "x")},
 		{pack(two, "", "x")},
 		{pack(`{"$set":[{"$bytes":0},{"$bytes":1}]}`, "x", "y"), pack(`{"$set":[{"$bytes":0},{"$bytes":1}]}`, "y", "x")},

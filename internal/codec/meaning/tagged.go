@@ -76,6 +76,7 @@ func (r *jsonReader) dict() {
 	if r.hasNote() { // Its key depends on the order.
 		r.take('[')
 		r.token()
+		r.form = append(r.form, '#') // Otherwise it would look like a list before the dict.
 		r.addList(r.item)
 	}
 	r.addMap(func() bool {
