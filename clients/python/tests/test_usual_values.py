@@ -9,7 +9,7 @@ import uuid
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path, PurePosixPath
-from typing import Any, Optional
+from typing import Annotated, Any, Optional
 
 import pydantic
 import pytest
@@ -54,6 +54,17 @@ class Point:
 class Route:
     stops: list[int]
     seen: set[Point]
+
+
+@dataclasses.dataclass
+class Login:
+    password: Annotated[str, pydantic.Field(exclude=True)]
+
+
+@dataclasses.dataclass
+class Visit:
+    user_id: Annotated[int, pydantic.Field(alias="userId")]
+    count: int
 
 
 class LazyText:
@@ -116,6 +127,13 @@ def test_a_client_names_the_field_that_has_no_plain_form(client, value, field, a
             call("test/echo", {"a": [value]})
         assert caught.value.field == "arg.a[0]" + field
         assert isinstance(caught.value, TypeError)
+
+
+@pytest.mark.parametrize(("value", "field"), [(Login("secret"), "arg.password"), (Visit(1, None), "arg.count")])
+def test_a_dataclass_never_loses_its_aliases_or_shows_an_excluded_field(value, field):
+    with pytest.raises(tandem.BadValue) as caught:
+        _json.encode(value, "arg")
+    assert caught.value.field == field
 
 
 def test_each_way_of_a_client_takes_a_dataclass(client, logged_in):

@@ -15,13 +15,14 @@ from typing import Any
 import pydantic
 
 from . import _schema, _tagged
-from ._classes import SECRETS, Classes, is_record, origin
+from ._classes import SECRETS, Classes, is_record, nodes, origin
 from ._errors import BadValue
 from ._marks import COLLECTIONS, SETS, member, members
 from ._tagged import DAMAGE, Refused, at, each
 from ._values import Codec
 
 _JSON_KEYS = int, float, type(None)  # The package json writes them as text.
+_FIELD_SETTINGS = "serialization_alias", "serialization_exclude", "serialization_exclude_if"
 
 
 class _NoJSON(BadValue, TypeError):
@@ -106,11 +107,17 @@ def _record(value: Any) -> Any:
             arrived, data = codec.encode_plain(value)
             return _sort_sets(codec._classes, arrived, data)
         except Refused:
-            if isinstance(value, pydantic.BaseModel) or codec._classes.has_serializer:  # It may hide something.
+            if isinstance(value, pydantic.BaseModel) or _hides_or_renames(codec):
                 raise
     if not dataclasses.is_dataclass(value):
         raise Refused(f"has the type {type(value).__name__}, which is not fully defined: call its model_rebuild()")
     return _dict(members(value))  # The receiver has its own types, so the fields need not fit their annotations.
+
+
+def _hides_or_renames(codec: Codec) -> bool:
+    """Reports whether the JSON of a dataclass may differ from its fields, so that only pydantic can write it."""
+    fields = (node for node in nodes(codec.core_schema()) if node["type"] == "dataclass-field")
+    return codec._classes.has_serializer or any(field.get(name) for field in fields for name in _FIELD_SETTINGS)
 
 
 def _sort_sets(classes: Classes, value: Any, data: Any) -> Any:
