@@ -16,6 +16,13 @@ import (
 
 // This file says which requests with the same id or key are repeats of each other.
 
+const (
+	// Limit (runs): Argument whose repeat with an id or a key may have another order: {bytes}, or {maxComparedCheaply bytes} from
+	// Go or with `run_id`. A larger repeat must have the same bytes.
+	maxCompared        = 1 << 20
+	maxComparedCheaply = 4 << 10
+)
+
 // hashes covers all that must be the same when owner repeats the request. Only that of a program needs its query, which
 // hashes changes. format is that of body.
 func (in *runInput) hashes(owner string, query url.Values, body []byte, format string) queue.RequestHashes {
@@ -41,10 +48,23 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, format s
 	if in.Digest != "" {
 		all = append(all, sum("digest ", []byte(in.Digest)))
 	}
+	if len(body) > in.maxCompared(format) {
+		return all
+	}
 	if kind, value, ok := in.meaningOf(body, format); ok {
 		all = append(all, sum(kind, value[:]))
 	}
 	return all
+}
+
+// maxCompared returns up to which size the value of a body is hashed. That takes a hundred times longer than hashing its
+// bytes, so it is worth little where repeats have the same bytes: from Go, which sorts maps, and with a made-up id.
+func (in *runInput) maxCompared(format string) int {
+	isMadeUp := in.Key == "" && !in.mode.IsUsersID
+	if isMadeUp || format == tagged.FormatGo && !isBinary(in.Type) {
+		return maxComparedCheaply
+	}
+	return maxCompared
 }
 
 // meaningOf returns the hash of the value in body, and a text for its format. Plain bytes have none.

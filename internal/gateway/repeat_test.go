@@ -37,7 +37,7 @@ func TestRepeat_anEqualArgumentGetsTheFirstRun(t *testing.T) {
 		equal := `{"c":"` + padding + `","b":{"$set":["y","x"]},"a":[1,2.0],"$exact":1}`
 		for _, mode := range []string{queued, "Prefer: respond-async"} {
 			id := identity.New().String()
-			ways := map[string][2]string{"id-reused": {start + "?run=" + id, "X-Tandem-Label: none"}, "key-reused": {start, "Idempotency-Key: " + id}}
+			ways := map[string][2]string{"id-reused": {start, "X-Tandem-Run: " + id}, "key-reused": {start, "Idempotency-Key: " + id}}
 			for code, way := range ways {
 				run := w.state(202, way[0], first, mode, way[1], hasTags).ID.String()
 				other.expect(202, run, way[0], equal, mode, way[1], hasTags)
@@ -77,5 +77,21 @@ func TestRepeat_theFirstHashIsThatOfEarlierReleases(t *testing.T) {
 	}
 	if got := in.hashes("alice", nil, []byte(body), "go"); got[0] != asEarlierGo || got[1] != asSent {
 		t.Errorf("the hashes for Go are %x, want %x and %x first", got, asEarlierGo, asSent)
+	}
+}
+
+func TestRepeat_largeArgumentsAreComparedByTheirBytes(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		key, format string
+		limit       int
+	}{{"k", "plain", maxCompared}, {"k", "go", maxComparedCheaply}, {"", "plain", maxComparedCheaply}} {
+		in := new(runInput)
+		in.Type, in.Key = web.JSON, tt.key
+		for size, want := range map[int]int{tt.limit: 2, tt.limit + 1: 1} {
+			if got := in.hashes("alice", nil, []byte(`"`+strings.Repeat("x", size-2)+`"`), tt.format); len(got) != want {
+				t.Errorf("%+v: %d bytes have %d hashes, want %d", tt, size, len(got), want)
+			}
+		}
 	}
 }
