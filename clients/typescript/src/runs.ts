@@ -4,6 +4,7 @@ import { errorOf, type Exit, NotFound, TandemError, Timeout } from "./errors.js"
 import type { Frame, Progress } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { canceled, type CancelOptions, Job } from "./job.js";
+import { bytesOf } from "./json.js";
 import { ignoreUncaughtCancels, visitorLeft } from "./middleware.js";
 import { pageLeft, pageShown } from "./page.js";
 import { offline } from "./offline.js";
@@ -11,7 +12,7 @@ import { type Parent, parentHeader } from "./parent.js";
 import { type QueuedRunOptions, withPreset, withQueueOptions } from "./queue.js";
 import { sendStart } from "./start.js";
 import { duration, onAbort, sleep, within } from "./waiting.js";
-import { type CancelAnswer, type LogOptions, sendCancel } from "./work.js";
+import { type CancelAnswer, jsonRequest, type LogOptions, sendCancel } from "./work.js";
 
 export type RunState = "queued" | "running" | "ok" | "error" | "canceled" | "deadline" | "lost" | "unknown";
 
@@ -238,6 +239,7 @@ async function enqueue(gateway: Gateway, request: Request, options: StartOptions
 }
 
 export async function start(gateway: Gateway, plain: Request, parent: Parent, given: StartOptions): Promise<Run> {
+  if (bytesOf(plain.body)) plain = jsonRequest([...plain.path], plain.body); // A run keeps bytes as base64 text.
   const options = withPreset(plain.path[1], given);
   const { label, batch, key, unattended, timeout, signal, priority, group, atOnce } = options;
   const request = withQueueOptions(plain, options);
