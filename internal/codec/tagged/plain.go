@@ -37,7 +37,9 @@ func Plain(text []byte) ([]byte, error) {
 			return own.Plain, nil
 		}
 	}
-	if err := c.value(text, 0); err != nil {
+	if err := c.value(text, 0); err != nil && c.failedAt != "" {
+		return nil, fmt.Errorf("%w in result%.200s", err, c.failedAt)
+	} else if err != nil {
 		return nil, err
 	}
 	if !json.Valid(c.out) {
@@ -65,8 +67,9 @@ func ownFormOf(value []byte, parts [][]byte) (own ownForm, ok bool) {
 
 // A converter writes JSON without its tags, as pydantic writes the values for which they stand.
 type converter struct {
-	out   []byte
-	parts [][]byte
+	out      []byte
+	parts    [][]byte
+	failedAt string // The way to the value that has no plain JSON.
 }
 
 func (c *converter) add(text string) { c.out = append(c.out, text...) }
@@ -94,11 +97,14 @@ func (c *converter) value(text []byte, depth int) error {
 		return c.object(text, depth+1)
 	}
 	c.add("[")
+	index := 0
 	for each := range items(text) {
 		c.next()
 		if err := c.value(each, depth+1); err != nil {
+			c.failedAt = fmt.Sprintf("[%d]%s", index, c.failedAt)
 			return err
 		}
+		index++
 	}
 	c.add("]")
 	return nil
@@ -118,6 +124,7 @@ func (c *converter) object(text []byte, depth int) error {
 		c.next()
 		c.add(name + ":")
 		if err := c.value(content, depth); err != nil {
+			c.failedAt = fmt.Sprintf(".%.40s%s", strings.Trim(name, `"`), c.failedAt)
 			return err
 		}
 	}
@@ -193,6 +200,7 @@ func (c *converter) dict(pairs []byte, depth int) error {
 		c.addQuoted(key)
 		c.add(":")
 		if err := c.value(item(pair, 1), depth); err != nil {
+			c.failedAt = fmt.Sprintf("[%.40q]%s", key, c.failedAt)
 			return err
 		}
 	}

@@ -47,6 +47,7 @@ func TestPlain_refusesWhatJSONLacks(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][2]string{
 		{`[{"$float":"nan"}]`, "the number nan"},
+		{`{"a":[1,{"$dict":[[7,{"$float":"inf"}]]}]}`, `the number inf in result.a[1]["7"]`},
 		{`{"$later":1}`, "does not know"},
 		{`{"$is:pandas.DataFrame":{}}`, "pandas.DataFrame"},
 		{`{"$dict":[[1,0],["1",0]]}`, "two keys"},
