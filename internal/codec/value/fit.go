@@ -207,7 +207,7 @@ func (c *fitChecker) number(p *plan, major byte, n uint64, size int) error {
 		}
 	}
 	if rounded != nil {
-		return refuse("is a %v, which cannot hold %v exactly", p.typ, rounded)
+		return refuse("is a %v, which cannot hold %v exactly: declare an integer type, or send a float", p.typ, rounded)
 	}
 	return nil
 }
