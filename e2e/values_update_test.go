@@ -1,0 +1,179 @@
+//go:build unix
+
+package e2e_test
+
+import (
+	"maps"
+	"math/rand/v2"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
+
+// prepareValuesAt is prepareValues for the release with that commit.
+func prepareValuesAt(t *testing.T, rows []*valueRow, commit, commands string) *valuesRelease {
+	t.Helper()
+	if err := exec.CommandContext(soon(t), "git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
+		t.Skipf("needs git, and a clone with the commit %s: %v", commit, err)
+	}
+	root, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
+	runBuildStep(t, "..", "git", "archive", "-o", archive, commit)
+	runBuildStep(t, root, "tar", "-xf", archive)
+	return prepareValues(t, rows, commit, root, commands)
+}
+
+func (s *senders) stop() {
+	for _, p := range s.programs {
+		p.stop(syscall.SIGTERM)
+	}
+}
+
+func (c *valuesCluster) replaceServer(r *valuesRelease) {
+	c.server.stop(syscall.SIGTERM)
+	c.startServer(r)
+	c.server.prints(1, `node up`)
+}
+
+// An updateJudge compares arrivals with the table, and with those in a cluster of the earlier release alone.
+type updateJudge struct {
+	*senders // Today's.
+	before   map[trip]arrival
+}
+
+// check fails the test unless each trip that mustBeRight is right. Another trip may also end in an error, or with the
+// same wrong value as before.
+func (j updateJudge) check(phase string, arrivals map[trip]arrival, mustBeRight func(trip) bool) {
+	j.Helper()
+	faults, counts := valueFaults{}, map[string]int{}
+	for t, got := range arrivals {
+		before, isKnown := j.before[t]
+		switch fault := j.judge(t, got); {
+		case fault == "":
+			counts["right"]++
+		case mustBeRight(t), isKnown && !got.isError && got != before:
+			faults.add(t, phase+": "+fault)
+			counts["wrong"]++
+		case got.isError:
+			counts["an error, and not right before"]++
+		default:
+			counts["as wrong as before"]++
+		}
+	}
+	faults.report(j.T)
+	if counts["right"] <= len(arrivals)/2 {
+		j.Errorf("%s: most trips are not right, so the trial shows little", phase)
+	}
+	j.Logf("%s: %d trips: %v", phase, len(arrivals), counts)
+}
+
+func (j updateJudge) wasRight(t trip) bool {
+	before, ok := j.before[t]
+	return ok && j.judge(t, before) == ""
+}
+
+// wasStoredRightly also holds for a step that has misread a result, or that the release has lacked.
+func (j updateJudge) wasStoredRightly(t trip) bool {
+	if _, hasSteps := j.before[t]; t.way == "step" && (!hasSteps || t.sender == "python-function") {
+		t.way, t.reader = "queue", ""
+	}
+	return j.wasRight(t)
+}
+
+// withoutRejected leaves out the runs whose argument a worker may reject. After a restart of the server, such a run waits
+// five minutes for other code.
+func withoutRejected(trips []trip, before map[trip]arrival) []trip {
+	return tripsWhere(trips, func(t trip) bool {
+		_, refusal := t.wanted()
+		return t.way == "call" || t.part == "result" || refusal == nil && !before[t].isError
+	})
+}
+
+func tripsWhere(trips []trip, holds func(trip) bool) []trip {
+	return slices.DeleteFunc(slices.Clone(trips), func(t trip) bool { return !holds(t) })
+}
+
+func TestLongValues_thatEarlierReleasesHaveStoredAreReadRightly(t *testing.T) {
+	for commit, commands := range map[string]func(*testing.T) string{"307a7d8f": refusedRelease, "56c698a7": earlierRelease} {
+		t.Run(commit, func(t *testing.T) {
+			rows := readValueRows(t)
+			old, today := prepareValuesAt(t, rows, commit, commands(t)), prepareValues(t, rows, "today", "..", bin)
+			c := newValuesCluster(t, old)
+			s, drain := c.startSenders(old), c.startActors(old)
+			trips := tripsWhere(tripsOf(rows), func(t trip) bool {
+				return t.way != "call" && (old.hasGo || languageOf(t.sender) != "go" && languageOf(t.actor) != "go")
+			})
+			// Steps have read results since the release that has brought Go.
+			before := travelAll(tripsWhere(trips, func(t trip) bool { return old.hasGo || t.way != "step" }), s.travel)
+			results := tripsWhere(trips, func(t trip) bool { return t.part == "result" && t.way != "schedule" })
+			ended := travelAll(results, s.storeResult)
+			drain()
+			waiting := travelAll(withoutRejected(trips, before), s.store)
+			s.stop()
+
+			c.replaceServer(today)
+			c.startActors(today)
+			j := updateJudge{c.startSenders(today), before}
+			for phase, stored := range map[string]map[trip]arrival{"results": ended, "waiting runs and schedules": waiting} {
+				finish := func(t trip) arrival { return j.finish(t, stored[t]) }
+				j.check(phase, travelAll(slices.Collect(maps.Keys(stored)), finish), j.wasStoredRightly)
+			}
+		})
+	}
+}
+
+// storeResult is like store, but waits for the end of the run.
+func (s *senders) storeResult(t trip) arrival {
+	run, o := s.store(t), t.order()
+	if !run.isError {
+		o.ID = run.text
+		s.ask("wait", o) // The table also has runs that fail.
+	}
+	return run
+}
+
+func TestLongValues_stayRightInARollingDeploy(t *testing.T) {
+	commands := earlierRelease(t)
+	rows := readValueRows(t)
+	old, today := prepareValuesAt(t, rows, "56c698a7", commands), prepareValues(t, rows, "today", "..", bin)
+	c := newValuesCluster(t, old)
+	oldSenders, drainOld := c.startSenders(old), c.startActors(old)
+	trips := tripsOf(rows)
+	chains := tripsWhere(trips, func(t trip) bool { return t.way == "step" })
+	before := travelAll(trips, oldSenders.travel)
+	trips = withoutRejected(trips, before)
+
+	atServer := oldSenders.travelDuring(chains, func() { c.replaceServer(today) })
+	newSenders := c.startSenders(today)
+	j := updateJudge{newSenders, before}
+	j.check("chains while the server is replaced", atServer, j.wasRight)
+	j.check("new senders, old workers", travelAll(trips, newSenders.travel), j.wasRight)
+	j.check("chains while new workers start", oldSenders.travelDuring(chains, func() { c.startActors(today) }), j.wasRight)
+	j.check("chains of new senders, mixed workers", travelAll(chains, newSenders.travel), j.wasRight)
+	j.check("chains while old workers drain", oldSenders.travelDuring(chains, drainOld), j.wasRight)
+	j.check("old senders, new workers", travelAll(trips, oldSenders.travel), j.wasRight)
+}
+
+// travelDuring makes the trips in a random order, and a change after the first tenth of them.
+func (s *senders) travelDuring(trips []trip, change func()) (arrivals map[trip]arrival) {
+	trips = slices.Clone(trips)
+	rand.Shuffle(len(trips), func(i, j int) { trips[i], trips[j] = trips[j], trips[i] })
+	var begun atomic.Int64
+	var wg sync.WaitGroup
+	defer wg.Wait() // The change may end the test.
+	wg.Go(func() {
+		arrivals = travelAll(trips, func(t trip) arrival {
+			begun.Add(1)
+			return s.travel(t)
+		})
+	})
+	testkit.Eventually(s.T, "the first trips", func() bool { return int(begun.Load()) > len(trips)/10 })
+	change()
+	wg.Wait()
+	return arrivals
+}
