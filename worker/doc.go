@@ -124,6 +124,9 @@
 // E0 after 16 or more digits, JavaScript marks a number that is no BigInt. Other workers
 // get the digits alone.
 //
+// "floats": The worker gets a whole float from Go as 10.0, also where it expects an integer.
+// A worker with neither this feature nor "numbers" gets 10.
+//
 // "tags": The worker tags all text that it prints itself; see "Output of jobs".
 //
 // "owners": Once a job has run beside a job of another owner, the worker gives its ID only to

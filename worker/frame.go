@@ -77,6 +77,7 @@ const (
 	FeatureTags       Feature = "tags"
 	FeatureOwners     Feature = "owners"
 	FeatureParts      Feature = "parts"
+	FeatureFloats     Feature = "floats"
 
 	// FeatureBackground is a feature of the node; see [EnvFeatures].
 	FeatureBackground Feature = "background"

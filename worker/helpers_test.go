@@ -109,6 +109,7 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 	features := []Feature{FeatureClean, FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing, FeatureTags, FeatureOwners}
 	if python {
 		features = slices.Insert(features, slices.Index(features, FeaturePing), FeatureParts)
+		features = append(features, FeatureFloats)
 	}
 	if python && concurrency == 1 {
 		features = append(features, FeatureSignal)

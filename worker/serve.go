@@ -124,7 +124,7 @@ func (s *server) serve(concurrency int) error {
 // hello returns the first frame.
 func (s *server) hello() *Frame {
 	hello := &Frame{Kind: KindHello, Version: Version, LostAfter: map[string]string{}, Defaults: map[string]Defaults{}}
-	hello.Features = []Feature{FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing}
+	hello.Features = []Feature{FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing, FeatureFloats}
 	arguments := make(map[string]uint64)
 	for _, e := range s.endpoints {
 		e = e.withPreset()

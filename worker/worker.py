@@ -3587,7 +3587,7 @@ def serve(
     _unbuffer_new_streams()
     _enable_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
-    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags", "owners"]
+    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags", "owners", "floats"]
     if _worker.concurrency > 1:
         features.append("settle")
     if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.

@@ -377,7 +377,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	f.Plain, f.Format = j.arg.IsPlain, j.format
 	// If the job belongs to a run, tell it which attempt it is, and how many retries are allowed.
 	j.tracker.addAttempt(f)
-	if f.Arg, f.Bytes, err = w.encode(j.arg); err != nil {
+	if f.Arg, f.Bytes, err = w.encode(j.arg, j.format); err != nil {
 		return nil, badArgument(j.endpoint, err)
 	}
 	// The worker writes Mark to its standard error where the lines of this job begin.

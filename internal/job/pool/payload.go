@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/process"
@@ -83,14 +84,18 @@ func (w *proc) widenPipesFor(size int) {
 	}
 }
 
-// encode returns v as the JSON or the raw bytes of a frame for w.
+// encode returns v, a value of a job with that format, as the JSON or the raw bytes of a frame for w.
 //
 // Bytes stay raw if the worker supports that, and otherwise become base64 in JSON, with the lower size limit of a
 // frame.
-func (w *proc) encode(v payload) (text json.RawMessage, raw []byte, err error) {
+func (w *proc) encode(v payload, format string) (text json.RawMessage, raw []byte, err error) {
 	// JavaScript marks large numbers with the suffix E0. A worker that does not know this gets the digits alone.
 	if !w.has(worker.FeatureNumbers) {
 		v.JSON = v.JSON.Unmarked()
+		// Up to release 0.6, Go wrote a whole float as 10. A worker of that time may refuse 10.0 for an integer.
+		if format == tagged.FormatGo && !w.has(worker.FeatureFloats) {
+			v.JSON = meaning.TrimFloats(v.JSON)
+		}
 	}
 	// The limit is 0 for a worker that takes only JSON.
 	limit := w.maxBytes()
@@ -108,11 +113,11 @@ func (w *proc) encode(v payload) (text json.RawMessage, raw []byte, err error) {
 }
 
 // messageFrame returns the frame that passes sent, a message from the caller of a streaming job, to w.
-func (w *proc) messageFrame(job uint64, sent value.Undecoded) (*worker.Frame, error) {
-	f := &worker.Frame{Kind: worker.KindMessage, ID: job}
+func (w *proc) messageFrame(j *job, sent value.Undecoded) (*worker.Frame, error) {
+	f := &worker.Frame{Kind: worker.KindMessage, ID: j.id}
 	v, err := decode(sent)
 	if err == nil {
-		f.Value, f.Bytes, err = w.encode(v)
+		f.Value, f.Bytes, err = w.encode(v, j.format)
 	}
 	return f, err
 }

@@ -185,7 +185,7 @@ func (p *Pool) pump(ctx context.Context, w *proc, j *job) {
 	for sent, err := range j.opener.All(ctx) {
 		var f *worker.Frame
 		if err == nil {
-			f, err = w.messageFrame(j.id, sent)
+			f, err = w.messageFrame(j, sent)
 		}
 		if err != nil {
 			if ctx.Err() == nil {

@@ -12,6 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	valuemeaning "github.com/tandem-actors/tandem/internal/codec/meaning"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
@@ -28,6 +30,8 @@ type StoredRequest struct {
 	Origin string       `cbor:",omitempty"` // See package grant.
 	Entity string       `cbor:",omitempty"` // The address of its entity, if that differs from the name in its record.
 	Format string       `cbor:",omitempty"` // That of Spec, whose encoding lacks it.
+	// Fractions has what the stored argument lacks; see [valuemeaning.CutFractions].
+	Fractions []byte `cbor:",omitempty"`
 }
 
 // An Addition is a new run for the queue.
@@ -76,6 +80,9 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 		request.Entity = r.Actor
 	}
 	request.Spec.AfterList = nil // The dispatcher stores that once for all runs.
+	if request.Format == tagged.FormatGo {
+		request.Spec.Arg, request.Fractions = valuemeaning.CutFractions(request.Spec.Arg)
+	}
 	data := queue.Marshal(request)
 	// Checked says that the run was validated against a live actor, which Pool describes. Wanted returns the endpoint
 	// that the actor must declare, and Plan the scheduling options, such as retries and delays.
@@ -145,6 +152,9 @@ func RequestOf(ctx context.Context, q *queue.Client, w *queue.Waiting) (r Stored
 		return r, fmt.Errorf("the store has a damaged request: %w", err)
 	}
 	r.Spec.Format = r.Format
+	if r.Spec.Arg, err = valuemeaning.WithFractions(r.Spec.Arg, r.Fractions); err != nil {
+		return r, fmt.Errorf("the store has a damaged request: %w", err)
+	}
 	return r, nil
 }
 
