@@ -94,6 +94,7 @@ VALUES = {
     "card": (Card, Card()),
     "lap": (Lap, Lap()),
     "converted": (tuple[int, float], (True, 5)),
+    "named": (Any, [Path("a"), {"path": Path("b")}, {Path("key"): 1}]),
 }
 WITHOUT_JSON = {
     "infinity": (dict[str, float], {"ratio": math.inf}),

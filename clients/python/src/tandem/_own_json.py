@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from . import _schema, _tagged
+from . import _libraries, _schema, _tagged
 from ._classes import is_users
 from ._errors import BadValue
 from ._plan import UNUSUAL
@@ -54,15 +54,20 @@ def _own_form(codec: Codec, value: Any, data: Any, parts: Sequence[Any]) -> byte
 
 
 def _without_tags(data: Any, parts: Sequence[Any]) -> bytes | None:
-    """Returns the JSON that a gateway makes, or None if data names a class or has what JSON lacks."""
+    """Returns the JSON that a gateway makes, or None if that may have none."""
 
-    def refuse(*_: object) -> Any:
-        raise _tagged.Refused("names its class")
+    def unnamed(reader: _tagged.Reader, name: str, content: Any) -> Any:
+        value = reader.read(content)
+        if name in _libraries.NAMES or isinstance(value, tuple):  # A gateway takes no named tuple for a key.
+            raise _tagged.Refused("needs its class")
+        return value
 
+    reader = _tagged.Reader(parts, unnamed, is_own=True)
     try:
-        return to_json(_schema.flatten(_tagged.Reader(parts, refuse, is_own=True).read(data), {}))
+        plain = to_json(_schema.flatten(reader.read(data), {}))
     except (_tagged.Refused, *_tagged.DAMAGE):
         return None
+    return None if reader.secrets else plain
 
 
 def _has_own_json(node: Any, seen: set[int]) -> bool:
