@@ -18,6 +18,7 @@ from tandem import _tagged, _wire
 PACKED = _tagged.pack({"data": {"$bytes": 0}, "$exact": 1}, [b"hi"])
 LARGE = bytes(_tagged.pack({"data": {"$bytes": 0}, "$exact": 1}, [bytes(1 << 20)]))
 TEXT = base64.b64encode(PACKED).decode()
+CBOR = "application/cbor"
 
 
 @pytest.fixture
@@ -31,7 +32,7 @@ def post(cluster, body, kind, agent="test"):
     request = urllib.request.Request(cluster.url + "/v1/actors/shop/size", body, {**headers, "User-Agent": agent})
     try:
         with urllib.request.urlopen(request) as answer:
-            return json.load(answer)
+            return answer.read() if kind == CBOR else json.load(answer)
     except urllib.error.HTTPError as error:
         with error:
             return json.load(error)["detail"]
@@ -46,12 +47,13 @@ def test_bytes_are_only_bytes(shop_cluster, client, body):
 
 
 def test_text_is_only_text(shop_cluster, client):
-    assert "must be an object" in post(shop_cluster, f' "{TEXT}"'.encode(), _wire.JSON)
-    assert "must be an object" in post(shop_cluster, bytes([0x58, len(PACKED)]) + PACKED, "application/cbor")
+    """A parameter for bytes takes base64. It gets all of them, and not the two that they would have if unpacked."""
+    assert post(shop_cluster, f' "{TEXT}"'.encode(), _wire.JSON) == len(PACKED)
+    assert post(shop_cluster, bytes([0x58, len(PACKED)]) + PACKED, CBOR) == bytes([0x18, len(PACKED)])
     for queue in False, True:
-        assert "must be an object" in client.wait(client.start("shop/size", PACKED, queue=queue).id).reason
+        assert client.wait(client.start("shop/size", PACKED, queue=queue).id).result == len(PACKED)
     command = ["tandem", "exec", "--join", shop_cluster.address, "shop/size", "--json", json.dumps(TEXT)]
-    assert "must be an object" in subprocess.run(command, capture_output=True, text=True, check=False).stderr
+    assert json.loads(subprocess.check_output(command)) == len(PACKED)
     assert shop.echo.attach(client.start("shop/echo", {"value": TEXT}).id).result() == TEXT
 
 
