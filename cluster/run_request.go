@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
@@ -139,6 +140,7 @@ func (r *runRequest) withArg(pointer any) *runRequest {
 	payload, err := value.EncodeJSON(reflect.ValueOf(pointer).Elem().Interface())
 	if err == nil {
 		r.Arg, err = value.DecodeJSON(payload, nil)
+		r.HasDuration = gojson.HasDuration(pointer)
 	}
 	if err != nil && r.err == nil {
 		r.err = badMessage(pointer, argument, r.Endpoint, err)

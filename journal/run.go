@@ -87,7 +87,7 @@ type Run struct {
 	// CanceledAfter is "run", "batch" or "tree" if the run was canceled because that, its After, has not succeeded.
 	CanceledAfter string `json:"-" cbor:"47,keyasint,omitempty"`
 
-	Format string `json:"format,omitempty" cbor:"48,keyasint,omitempty" doc:"How its caller has written the argument: plain, go, or tandem-values for the tags of Python functions. Releases up to 0.6 leave this out."`
+	Format string `json:"format,omitempty" cbor:"48,keyasint,omitempty" doc:"How its caller has written the argument: plain, go, go-durations, or tandem-values for the tags of Python functions. Releases up to 0.6 leave this out."`
 }
 
 // The states of a [Run].

@@ -40,7 +40,7 @@ func declaredFormat(h http.Header) string {
 // other programs may use that parameter, too.
 func formatOf(h http.Header, arg []byte, isBytes bool) string {
 	switch format := declaredFormat(h); {
-	case format == tagged.FormatTags, format == tagged.FormatGo:
+	case format == tagged.FormatTags, tagged.IsFromGo(format):
 		return format
 	case format != "", !isEarlierPython(h), isBytes && !tagged.HasMagic(arg):
 		return tagged.FormatPlain

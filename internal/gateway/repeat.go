@@ -36,7 +36,7 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, format s
 		return request
 	}
 	all := queue.RequestHashes{sum("", body)}
-	if format == tagged.FormatGo && !isBinary(in.Type) {
+	if tagged.IsFromGo(format) && !isBinary(in.Type) {
 		// Up to 0.6.0, Go has written 10.0 as 10. Its processes compare only the first hash.
 		if earlier := meaning.TrimFloats(body); len(earlier) < len(body) {
 			all = slices.Insert(all, 0, sum("", earlier))
@@ -61,7 +61,7 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, format s
 // bytes, so it is worth little where repeats have the same bytes: from Go, which sorts maps, and with a made-up id.
 func (in *runInput) maxCompared(format string) int {
 	isMadeUp := in.Key == "" && !in.mode.IsUsersID
-	if isMadeUp || format == tagged.FormatGo && !isBinary(in.Type) {
+	if isMadeUp || tagged.IsFromGo(format) && !isBinary(in.Type) {
 		return maxComparedCheaply
 	}
 	return maxCompared

@@ -112,12 +112,15 @@ def test_a_schedule_keeps_its_format(cluster, client):
     answers.echo.schedule("tags", "@yearly", (1, b"PNG"))
     assert answers.echo.attach(client.run_schedule("tags").last_run).result() == (1, b"PNG")
     schedule = {"cron": "@yearly", "actor": "answers", "endpoint": "seconds", "arg": {"span": 5 * 10**9}}
-    ask(cluster, "/v1/schedules/go", schedule, "PUT", Content_Type="application/json; format=go")
+    ask(cluster, "/v1/schedules/go", schedule, "PUT", Content_Type="application/json; format=go-durations")
     assert client.wait(client.run_schedule("go").last_run).result == 5
 
 
 @pytest.mark.parametrize("queue", ["true", "false"])
-@pytest.mark.parametrize(("kind", "span"), [("application/json; format=go", 5 * 10**9), ("application/json", 5)])
+@pytest.mark.parametrize(
+    ("kind", "span"),
+    [("application/json; format=go-durations", 5 * 10**9), ("application/json; format=go", 5), ("application/json", 5)],
+)
 def test_a_run_and_its_retry_keep_the_unit_of_durations(cluster, client, queue, kind, span):
     path = "/v1/actors/answers/seconds"
     assert ask(cluster, path, {"span": span}, Content_Type=kind) == 5

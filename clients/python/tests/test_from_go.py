@@ -81,7 +81,7 @@ class InSeconds(pydantic.BaseModel, ser_json_timedelta="float"):
     ],
 )
 def test_a_value_of_go_keeps_its_meaning(annotation: Any, data: Any, want: Any) -> None:
-    got = Codec("x", annotation).read_plain(data, is_from_go=True)
+    got = Codec("x", annotation).read_plain(data, is_from_go=True, has_durations=True)
     assert (got, type(got)) == (want, type(want))
 
 
@@ -97,7 +97,15 @@ def test_a_value_of_go_keeps_its_meaning(annotation: Any, data: Any, want: Any) 
 )
 def test_a_value_of_go_that_does_not_fit_is_refused(annotation: Any, data: Any, text: str) -> None:
     with pytest.raises(BadValue, match=text):
-        Codec("x", annotation).read_plain(data, is_from_go=True)
+        Codec("x", annotation).read_plain(data, is_from_go=True, has_durations=True)
+
+
+def test_an_integer_is_in_seconds_unless_the_argument_has_a_duration() -> None:
+    def wait(plan: Plan, spans: Union[list[str], list[timedelta]]) -> None: ...  # noqa: UP007 # For Python 3.9.
+
+    for format, span in ("go", timedelta(seconds=3000)), ("go-durations", timedelta(microseconds=3)):
+        _, given, _ = Signature(wait).read_arguments({"plan": {"wait": 3000, "ids": None}, "spans": [3000]}, format)
+        assert given == {"plan": Plan(span, []), "spans": [span]}
 
 
 def test_other_senders_have_seconds_and_no_nil() -> None:

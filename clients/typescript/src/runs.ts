@@ -58,7 +58,7 @@ export interface Run<Result = unknown> {
   tick?: string;
   /** Whether the drain of its node has canceled it. */
   drained?: boolean;
-  /** How its caller has written the arguments: `plain`, `go`, or `tandem-values`. Releases up to 0.6 leave this out. */
+  /** How its caller has written the arguments: `plain`, `go`, `go-durations`, or `tandem-values`. Absent up to release 0.6. */
   format?: string;
   progress?: Progress;
   /** Why a queued run has not begun, if the servers can tell. */

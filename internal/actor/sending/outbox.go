@@ -67,6 +67,8 @@ type Message struct {
 	Endpoint string
 	Arg      []byte    // The encoded argument. The outbox copies it.
 	JSON     *JSONForm // nil unless the argument differs for an endpoint that reads JSON.
+
+	HasDuration bool // The argument has a time.Duration, which its call must say; see package tagged.
 }
 
 // A JSONForm is an argument as JSON, or why it has no such form.
@@ -133,6 +135,8 @@ type batch struct {
 	to       Target
 	endpoint string
 	carried  observe.Carried
+
+	hasDuration bool // As in each of its messages.
 
 	isSealed bool              // It takes no more messages. The goroutine of the queue can then read it without the lock.
 	list     []byte            // The pending messages; see [engine.AppendItem].
@@ -215,7 +219,8 @@ func (o *Outbox) batchFor(q *queue, by ownerKey, to *Target, m *Message, carried
 		b := last.Value.(*batch)
 		limit := min(maxBatchBytes, o.Node.Cfg.MaxMessage-batchOverhead)
 		isSameCall := b.endpoint == m.Endpoint && b.to.isLike(to) && b.carried.Equal(carried)
-		if isSameCall && b.owner.key == by && !b.isSealed {
+		isOpen := b.owner.key == by && !b.isSealed
+		if isSameCall && isOpen && b.hasDuration == m.HasDuration {
 			if len(b.list)+len(m.Arg) <= limit {
 				return b
 			}
@@ -223,7 +228,7 @@ func (o *Outbox) batchFor(q *queue, by ownerKey, to *Target, m *Message, carried
 		}
 	}
 	q.added++
-	b := &batch{queue: q, number: q.added, to: *to, endpoint: m.Endpoint, carried: *carried, list: buffer}
+	b := &batch{queue: q, number: q.added, to: *to, endpoint: m.Endpoint, carried: *carried, hasDuration: m.HasDuration, list: buffer}
 	b.element, b.created = q.batches.PushBack(b), time.Now()
 	o.own(b, by)
 	o.charge(b, batchOverhead)

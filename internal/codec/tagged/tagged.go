@@ -21,9 +21,24 @@ import (
 // The formats of a job. They are stored, and are a part of the HTTP API and of the protocol of workers.
 const (
 	FormatPlain = "plain"         // Plain JSON, or bytes.
-	FormatGo    = "go"            // The same, but the argument is from Go, so a duration is a number of nanoseconds.
+	FormatGo    = "go"            // The same, but the argument is from Go, so null may be an empty collection.
 	FormatTags  = "tandem-values" // JSON with tags, which may be packed.
+
+	// FormatGoDurations is FormatGo for an argument with a time.Duration, so an integer for a duration is in nanoseconds.
+	// Without it, Python reads seconds, which programs for earlier releases send. Only the sender can tell.
+	FormatGoDurations = "go-durations"
 )
+
+// IsFromGo reports whether format is that of an argument from Go.
+func IsFromGo(format string) bool { return format == FormatGo || format == FormatGoDurations }
+
+// GoFormat returns the format of an argument from Go.
+func GoFormat(hasDuration bool) string {
+	if hasDuration {
+		return FormatGoDurations
+	}
+	return FormatGo
+}
 
 const (
 	// Magic begins a packed value.

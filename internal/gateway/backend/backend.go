@@ -162,7 +162,7 @@ func (t *try) isFor(by, actor, endpoint string) bool {
 
 // spec returns the work of the request, without its options.
 func (t *try) spec() job.Spec {
-	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, Format: tagged.FormatGo, NoInput: true}
+	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, Format: tagged.GoFormat(t.HasDuration), NoInput: true}
 	if c := t.Command; c != nil {
 		spec.Program = &job.ExecArgs{Args: c.Args, Dir: string(c.Dir), Env: make(map[string]string)}
 		for name, text := range c.Env {

@@ -43,7 +43,7 @@ func decode(sent value.Undecoded) (v payload, err error) {
 }
 
 // formatOf returns the format of sent, the argument of the endpoint that runs in ctx. Whoever passes on an argument
-// names its format. Go code names none for CBOR, so that calls between actors need not carry one.
+// names its format. Go code names none for CBOR without a duration, so that most calls between actors carry none.
 func formatOf(ctx context.Context, sent value.Undecoded) string {
 	format := work.ReceivedFormat(ctx)
 	if format == "" && sent.IsCBOR() {
@@ -93,7 +93,7 @@ func (w *proc) encode(v payload, format string) (text json.RawMessage, raw []byt
 	if !w.has(worker.FeatureNumbers) {
 		v.JSON = v.JSON.Unmarked()
 		// Up to release 0.6, Go wrote a whole float as 10. A worker of that time may refuse 10.0 for an integer.
-		if format == tagged.FormatGo && !w.has(worker.FeatureFloats) {
+		if tagged.IsFromGo(format) && !w.has(worker.FeatureFloats) {
 			v.JSON = meaning.TrimFloats(v.JSON)
 		}
 	}

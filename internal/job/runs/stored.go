@@ -80,7 +80,7 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 		request.Entity = r.Actor
 	}
 	request.Spec.AfterList = nil // The dispatcher stores that once for all runs.
-	if request.Format == tagged.FormatGo {
+	if tagged.IsFromGo(request.Format) {
 		request.Spec.Arg, request.Fractions = valuemeaning.CutFractions(request.Spec.Arg)
 	}
 	data := queue.Marshal(request)

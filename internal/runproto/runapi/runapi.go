@@ -94,6 +94,10 @@ type Request struct {
 	IsChain bool   `cbor:",omitempty"` // A cancel covers the chain of Run.
 	States  string `cbor:",omitempty"` // List selects by these, which commas separate, and by Options.Label.
 
+	// HasDuration says that Arg has a time.Duration. Nodes of release 0.6 refuse the field, so between nodes it travels as
+	// the format of the call.
+	HasDuration bool `cbor:",omitempty"`
+
 	// These are for ReadAfter.
 	Awaited *attempt.Awaited `cbor:",omitempty"`
 	Part    string           `cbor:",omitempty"`

@@ -184,15 +184,21 @@ def _of_library(name: str, value: Any) -> Any:
 class Reviver:
     """Puts bytes, arrays and declared objects into JSON where its schema has them. pydantic knows none of them.
 
-    With is_from_go, an integer for a timedelta is in nanoseconds, and null for a collection or bytes is an empty one.
+    With is_from_go, null for a collection or bytes is an empty one. has_durations says that the argument from Go has a
+    time.Duration. Only then is an integer for a timedelta in nanoseconds, and not in seconds.
     """
 
     def __init__(
-        self, whole: dict[str, Any], declared: Mapping[type, Declared], dropped: set[str] | None, is_from_go: bool
+        self,
+        whole: dict[str, Any],
+        declared: Mapping[type, Declared],
+        dropped: set[str] | None,
+        is_from_go: bool,
+        has_durations: bool,
     ) -> None:
         self._definitions, self._declared = whole.get("$defs", {}), declared
         self._dropped = dropped  # As in Reader.
-        self._is_from_go = is_from_go
+        self._is_from_go, self._has_durations = is_from_go, has_durations
         self.has_changed = False
         self.has_nanoseconds = False  # Whether a time has digits that a datetime drops.
         self.excused: list[Any] = []  # The integers and nulls of Go that stand for another type.
@@ -201,7 +207,7 @@ class Reviver:
     def revive(self, data: Any, schema: Any, is_open: bool = False) -> Any:
         """With is_open, something other than a field may want a key: a validator, or another member of a union."""
         is_rounded = type(data) is int and _is_rounded(data)
-        is_of_go = self._is_from_go and (data is None or type(data) is int)
+        is_of_go = self._is_from_go if data is None else self._has_durations and type(data) is int
         if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._declared or is_of_go or is_rounded):
             return data
         schema = resolved(schema, self._definitions)
@@ -266,7 +272,7 @@ class Reviver:
                 raise Refused(UNKNOWN, step(min(unknown)))
             self._dropped.update(schema.get("title", "") + step(key) for key in unknown)
         revived = {key: at(key, self.revive, item, known.get(key, others), is_open) for key, item in data.items()}
-        if self._is_from_go and "propertyNames" in schema:
+        if self._has_durations and "propertyNames" in schema:
             return {self._key(key, schema["propertyNames"]): item for key, item in revived.items()}
         return revived
 
@@ -275,7 +281,7 @@ class Reviver:
         own = next(own for own in self._declared.values() if own.name == name)
         self.has_changed = True
         try:
-            content = own.codec().read_plain(data, self._dropped, self._is_from_go)
+            content = own.codec().read_plain(data, self._dropped, self._is_from_go, self._has_durations)
             return attempt(f"cannot be read as {name}", own.read, content)
         except BadValue as error:
             raise Refused(f"cannot be read: {error}") from None

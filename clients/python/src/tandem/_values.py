@@ -378,11 +378,13 @@ class Codec:
         except (Refused, BadValue):
             raise Refused('has what JSON lacks beside a serializer for JSON: give that when_used="always"') from None
 
-    def read_plain(self, data: Any, dropped: set[str] | None = None, is_from_go: bool = False) -> Any:
-        """Is like read, for plain JSON. is_from_go is as in Reviver."""
+    def read_plain(
+        self, data: Any, dropped: set[str] | None = None, is_from_go: bool = False, has_durations: bool = False
+    ) -> Any:
+        """Is like read, for plain JSON. is_from_go and has_durations are as in Reviver."""
         if type(data) in self._simple and is_plain(data):
             return data
-        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go)
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go, has_durations)
         try:
             revived = reviver.revive(data, self._schema["prefixItems"][0])
             if reviver.has_nanoseconds:  # A refusal would stop each program that sends Go's time.Now().
