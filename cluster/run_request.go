@@ -178,7 +178,11 @@ func (r *runRequest) sendForResult(ctx context.Context, into any) error {
 		*output = Output{Stdout: a.Output.Stdout, Stderr: a.Output.Stderr, ExitCode: a.Output.ExitCode}
 		return err
 	}
-	if _, isNone := into.(*None); isNone || err != nil {
+	_, isNone := into.(*None)
+	if isNone && a.Failure.LacksOnlyResult() {
+		return nil
+	}
+	if isNone || err != nil {
 		return err
 	}
 	if err := value.DecodeStored(a.Result, into); err != nil {

@@ -71,7 +71,7 @@ func (g *Gateway) attach(w http.ResponseWriter, r *http.Request, in *attachInput
 // after it has told the client.
 func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journal.Run, view runs.View) error {
 	var end runs.End
-	answers := newAnswers(r.Context(), n, run, readsTags(r.Header))
+	answers := answersFor(r.Context(), r.Header, n, run)
 	j, err := g.beginReader(r.Context(), n)
 	if err == nil {
 		defer j.Close()

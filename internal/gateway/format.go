@@ -5,6 +5,7 @@ import (
 	"errors"
 	"mime"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -74,16 +75,33 @@ func readsTags(h http.Header) bool {
 	return h.Get(api.HeaderReads) == tagged.FormatTags || isEarlierPython(h)
 }
 
+// isEarlierGo reports whether a request is from a command or from package client of a release up to 0.6.
+func isEarlierGo(h http.Header) bool {
+	return h.Get(api.HeaderReads) == "" && h.Get(web.HeaderPart) != "" && strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/")
+}
+
 // answers converts the result and the messages of one run for one reader.
 type answers struct {
 	run       journal.Run
 	wantsTags bool
 	format    func() (string, error) // It may ask a registrar.
+
+	// takesAnyForm gives an answer without plain JSON as it is stored. An earlier release cannot say that it only waits for
+	// the end of the run, and would take an error for a failure of that.
+	takesAnyForm bool
 }
 
 // newAnswers returns the answers of run for the reader of ctx.
 func newAnswers(ctx context.Context, n *cluster.Node, run journal.Run, wantsTags bool) *answers {
-	return &answers{run, wantsTags, sync.OnceValues(func() (string, error) { return runs.Client{Node: n}.FormatOf(ctx, run) })}
+	format := sync.OnceValues(func() (string, error) { return runs.Client{Node: n}.FormatOf(ctx, run) })
+	return &answers{run: run, wantsTags: wantsTags, format: format}
+}
+
+// answersFor returns the answers of run for the client of a request with the headers h.
+func answersFor(ctx context.Context, h http.Header, n *cluster.Node, run journal.Run) *answers {
+	a := newAnswers(ctx, n, run, readsTags(h))
+	a.takesAnyForm = isEarlierGo(h)
+	return a
 }
 
 // formatOf returns the format of one answer. It may be empty if all formats have the same meaning for it.
@@ -110,19 +128,23 @@ func (a *answers) convert(text []byte) ([]byte, error) {
 	if format != tagged.FormatTags {
 		return text, nil
 	}
-	if text, err = tagged.Plain(text); err != nil {
+	plain, err := tagged.Plain(text)
+	if err != nil && a.takesAnyForm {
+		return text, nil
+	}
+	if err != nil {
 		const detail = "%s/%s has answered a Python caller in run %v with a value that has no plain JSON: %v"
 		return nil, web.Problemf(http.StatusNotAcceptable, api.CodeNoPlain, detail, a.run.Actor.Name, a.run.Endpoint, a.run.ID, err).
 			WithHint("read it through the function in Python, or let the function return what JSON has")
 	}
-	return text, nil
+	return plain, nil
 }
 
 // describeFor is [api.Describe] for the client of a request with the headers h. A result without plain JSON must not
 // hide the state of its run. It counts as gone, so that no client takes it for null.
 func describeFor(ctx context.Context, h http.Header, n *cluster.Node, end runs.End) (state RunState, err error) {
 	state = api.Describe(ctx, n, end)
-	state.Result, err = newAnswers(ctx, n, end.Run, readsTags(h)).convert(state.Result)
+	state.Result, err = answersFor(ctx, h, n, end.Run).convert(state.Result)
 	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == api.CodeNoPlain {
 		state.ResultGone, state.NoPlain = true, p.Detail+"; "+p.Hint
 		return state, nil

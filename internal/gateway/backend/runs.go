@@ -99,8 +99,10 @@ func (t *try) wait(ctx context.Context) (a runapi.Answer, err error) {
 	if t.IsProgram && !state.Begun.IsZero() && state.State != journal.RunLost {
 		return t.outputOf(ctx, &state)
 	}
-	if state.NoPlain != "" {
-		return runapi.Fail(runapi.Misuse, "%s", state.NoPlain), nil
+	if state.State == journal.RunOK && state.NoPlain != "" {
+		a = runapi.Fail(runapi.Misuse, "%s", state.NoPlain)
+		a.Failure.Type = runapi.TypeNoPlain
+		return a, nil
 	}
 	if state.State == journal.RunOK && state.ResultGone {
 		return runapi.Fail(runapi.NotFound, "the run %v has succeeded, but its result is no longer kept: store large results elsewhere, and return their address", t.Run), nil

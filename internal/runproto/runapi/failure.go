@@ -52,6 +52,14 @@ type Failure struct {
 	Size, Limit       int
 }
 
+// TypeNoPlain is the Type of the Misuse for a run that has succeeded with a result that has no plain JSON.
+const TypeNoPlain = "no-plain-json"
+
+// LacksOnlyResult reports whether f, which may be nil, is no failure for a caller that does not need the result.
+func (f *Failure) LacksOnlyResult() bool {
+	return f != nil && f.Kind == Misuse && f.Type == TypeNoPlain
+}
+
 // Fail returns an answer with a failure that another try would not mend.
 func Fail(kind Kind, format string, args ...any) Answer {
 	return Answer{Failure: &Failure{Kind: kind, Text: fmt.Sprintf(format, args...)}}
