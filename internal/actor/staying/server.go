@@ -81,7 +81,8 @@ func (s *Server) Stay(abort <-chan struct{}) {
 			deadline = latest
 		}
 		isNeeded := nodes > 0 && time.Now().Before(deadline)
-		lingers := mayLinger && waited < linger && (others > 0 || waited < answerTimeout)
+		mayHaveOthers := others > 0 || waited < answerTimeout
+		lingers := mayLinger && waited < linger && mayHaveOthers
 		if isMajority || !isNeeded && !lingers {
 			return
 		}
