@@ -84,7 +84,7 @@ func TestQueue_takesTheCleanupOfAStoppedJob(t *testing.T) {
 						<-ctx.Done()
 						time.Sleep(time.Second) // A drained node is closed by then.
 						_, err := removeFile.Queue(ctx, target(node), cluster.None{}, cluster.RunOptions{})
-						if err != context.Cause(ctx) { //nolint:errorlint // Programs compare it so.
+						if err != context.Cause(ctx) { // Programs compare it so.
 							t.Errorf("with the handler's ctx: got %v, want only its cause", err)
 						}
 						if how == "cancel" {

@@ -114,8 +114,10 @@ func (c *valuesCluster) start(r *valuesRelease, env []string, name string, args 
 
 // joining returns the variables of a new machine.
 func (c *valuesCluster) joining(home []string, name string) []string {
-	return slices.Concat(home, []string{"TANDEM_CLUSTER=" + c.addr, "TANDEM_JOIN_TOKEN=" + c.token, "TANDEM_NAME=" + name,
-		"TANDEM_STATE_DIR=" + c.TempDir(), "TANDEM_DIRECT=" + anyPort})
+	return slices.Concat(home, []string{
+		"TANDEM_CLUSTER=" + c.addr, "TANDEM_JOIN_TOKEN=" + c.token, "TANDEM_NAME=" + name,
+		"TANDEM_STATE_DIR=" + c.TempDir(), "TANDEM_DIRECT=" + anyPort,
+	})
 }
 
 // startActors starts the valueActors of a release, and returns a function that drains them.

@@ -42,7 +42,7 @@ func TestDo_saysWhatAChangeMayHaveDoneWhenCanceled(t *testing.T) {
 					t.Errorf("%s: got %v, want a cancel with %q", op, err, want)
 				}
 				_, err = Do(ctx, &heldScript{script{cut}}, Request{Op: op})
-				if err != context.Canceled { //nolint:errorlint // Programs compare it so.
+				if err != context.Canceled { // Programs compare it so.
 					t.Errorf("%s with a ctx that is done: got %v, want only its cause", op, err)
 				}
 			})
