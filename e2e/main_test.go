@@ -186,7 +186,7 @@ func launch(t *testing.T, env []string, cmd *exec.Cmd) *program {
 	wg.Go(func() { p.read(out); close(p.eof) })
 	wg.Go(func() { _ = p.cmd.Wait(); close(p.done) })
 	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill()
+		p.killWithOrphans()
 		wg.Wait()
 		if t.Failed() {
 			t.Logf("%s printed:\n%s", strings.Join(cmd.Args, " "), strings.Join(p.printed(), "\n"))
