@@ -18,7 +18,7 @@ import (
 
 const (
 	// Limit (runs): Argument whose repeat with an id or a key may have another order: {bytes}, or {maxComparedCheaply bytes} from
-	// Go or with `run_id`. A larger repeat must have the same bytes.
+	// Go or with `run_id`. A larger repeat must have the same bytes, unless it is from Python.
 	maxCompared        = 1 << 20
 	maxComparedCheaply = 4 << 10
 )

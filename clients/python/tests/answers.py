@@ -10,7 +10,7 @@ from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 from zoneinfo import ZoneInfo
 
 import numpy as np
@@ -65,6 +65,24 @@ class Scan(Square):
     png: bytes = bytes(1 << 17)
 
 
+class Row(Square, extra="forbid"):
+    tags: set[str] = {"b", "d", "a", "c", "e"}
+    rank: int = pydantic.Field(0, serialization_alias="Rank")
+
+
+class Total(pydantic.BaseModel):
+    @pydantic.computed_field
+    @property
+    def total(self) -> int:
+        return 1
+
+
+class Ranking(pydantic.BaseModel):
+    best_first: Annotated[set[int], pydantic.PlainSerializer(lambda ranks: sorted(ranks, reverse=True))]
+    others: set[int]
+
+
+Rounded = Annotated[float, pydantic.PlainSerializer(round, when_used="json")]
 SECONDS = 0, 5, 60, 3600.5, 86400, 400 * 86400 + 61, -1, -0.25, -86400, 1e-6
 VALUES = {
     "page": (Page, Page(date(2026, 1, 2), (3, 4), b"\xff\xfePNG")),
@@ -93,6 +111,12 @@ VALUES = {
     "scan": (Scan, Scan()),
     "card": (Card, Card()),
     "lap": (Lap, Lap()),
+    "rows": (dict[str, list[Row]], {"a": [Row(rank=2), Row(side=4)], "b": []}),
+    "only_computed": (Total, Total()),
+    "rounded": (list[Rounded], [1.25, 2.75]),
+    "rounded_members": (dict[str, Rounded], {"a": 1.25}),
+    "sets": (Any, [{"b", "é", "a", 10, 9.5, None, True, (10,), (9, "a"), date(2026, 1, 2)}, {8, 0, 16, -1}]),
+    "ranking": (Ranking, Ranking(best_first={1, 2, 3}, others={8, 0, 16, -1})),
     "converted": (tuple[int, float], (True, 5)),
     "named": (Any, [Path("a"), {"path": Path("b")}, {Path("key"): 1}]),
 }
@@ -121,6 +145,17 @@ def echo(value):
 
 
 @app.function
+def squares(count: int) -> list[Square]:
+    return [Square(side=side) for side in range(count)]
+
+
+@app.entity
+class Calendar:
+    def today(self) -> date:
+        return date(2026, 1, 2)
+
+
+@app.function
 def stream(is_finite: bool = True):
     yield (1, b"PNG")
     yield 1.0 if is_finite else math.nan
@@ -143,6 +178,11 @@ def as_released() -> str:
         connection.request("GET", f"/{path}?part=result", headers={"Authorization": "Bearer " + after._token})
         line = json.loads(connection.getresponse().readline())
     return repr(Signature(echo).read_result(line["result"], None))
+
+
+@app.function
+def reads(is_date: bool) -> bool:
+    return tandem.current_job().after.result == (date(2026, 1, 2) if is_date else VALUES["rows"][1])
 
 
 @app.function

@@ -1,6 +1,8 @@
 """An id from a browser reaches one run, of one function."""
 
 import asyncio
+import copy
+import pickle
 import uuid
 
 import chat
@@ -28,6 +30,29 @@ def uses(run):
     yield lambda: asyncio.run(read(run))
 
 
+def uses_by_others(client, run):
+    """Yields each way to hand a run, or its id, to something else."""
+
+    def attach(work):
+        with client.attach(work, follow=False) as job:
+            list(job)
+
+    others = (
+        *(client.get_run, client.wait, client.cancel, client.retry, attach),
+        lambda work: client.runs(tree=work),
+        lambda work: client.start("shop/echo", {"value": 1}, after=work),
+        lambda work: client.start_exec("shop", after=work),
+        lambda work: shop.echo.options(after=[work]).queue(1),
+        lambda work: shop.echo.options(after_tree=work).queue(1),
+        lambda work: shop.echo.options(after=work).remote(1),
+        lambda work: list(shop.echo.options(after=work).map([1])),
+    )
+    for other in others:
+        yield lambda other=other: other(run)
+        yield lambda other=other: other(run.id)
+        yield lambda other=other: other(copy.copy(run))
+
+
 def refusals(function, id):
     """Returns all that a caller can learn from the errors for an id."""
     found = set()
@@ -51,6 +76,33 @@ def test_any_other_id_looks_unknown_and_changes_nothing(shop_cluster):
     assert [run.status().state for run in (own, other)] == ["queued", "queued"]
     own.cancel()
     other.cancel()
+
+
+def test_a_run_gives_no_other_id_to_a_client_or_a_step(shop_cluster):
+    own, other, ended = (
+        shop.echo.options(delay=3600).queue(1),
+        shop.items.options(delay=3600).queue(1),
+        shop.items.queue(1),
+    )
+    ended.wait()
+    with shop_cluster.client() as client:
+        for id in ended.id[-6:], ended.id, own.id[-6:], other.id:
+            for use in uses_by_others(client, shop.echo.attach(id)):
+                with pytest.raises(tandem.NotFound, match="no run of echo"):
+                    use()
+        assert [run.status().state for run in (own, other)] == ["queued", "queued"]
+        assert shop.echo.options(after=shop.items.attach(ended.id)).remote(1) == 1
+        client.cancel(shop.echo.attach(own.id))
+        client.cancel(shop.items.attach(other.id).id)
+        assert [client.wait(run).state for run in (own, other)] == ["canceled", "canceled"]
+
+
+def test_an_id_is_read_without_a_cluster():
+    id = tandem.new_id()
+    assert pickle.loads(pickle.dumps(shop.echo.attach(id).id)) == id
+    assert repr(shop.echo.attach("abcdef")) == "<run abcdef of echo>"
+    with pytest.raises(tandem.NotFound):
+        _ = shop.echo.attach("abcdef").id
 
 
 def test_the_id_of_a_call_cancels_nothing(shop_cluster):

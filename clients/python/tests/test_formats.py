@@ -99,6 +99,28 @@ def test_a_python_step_gets_its_own_types(client):
         assert step.options(after=run).queue().result() == repr((1, date(2026, 1, 2)))
 
 
+def test_a_python_step_reads_the_same_whoever_has_queued_the_run(client):
+    today = answers.Calendar.of("a").today
+    for function, target in (answers.rows, "answers/rows"), (today, (tandem.entity("answers.Calendar", "a"), "today")):
+        want = function.remote()
+        for run in function.queue(), client.start(target, queue=True):
+            assert function.attach(run.id).result() == want
+            assert answers.reads.options(after=run).queue(function is today).result()
+
+
+def test_sets_are_sorted_unless_a_serializer_has_chosen_an_order(client):
+    assert client.wait(answers.sets.queue()).result[1] == [-1, 0, 8, 16]
+    assert client.wait(answers.ranking.queue()).result == {"best_first": [3, 2, 1], "others": [-1, 0, 8, 16]}
+
+
+def test_a_result_with_computed_fields_is_stored_as_json(cluster, client):
+    run = answers.squares.queue(24000)  # It has 350 KB without them.
+    assert client.wait(run).result[-1] == {"side": 23999, "area": 23999**2}
+    stored = ask(cluster, f"/v1/runs/{run.id}", X_Tandem_Reads=_wire.TAGS)["result"]
+    assert stored[-1] == {"side": 23999}
+    assert len(_wire.to_json(stored)) <= 512 << 10
+
+
 def test_the_earlier_package_sends_and_reads_tags(cluster, client):
     arguments, earlier = {"value": {"$tuple": [1]}, "$exact": 1}, {"User_Agent": "tandem-python"}
     id = ask(cluster, "/v1/actors/answers/echo", arguments, X_Tandem_Queue="true", Prefer="respond-async", **earlier)[

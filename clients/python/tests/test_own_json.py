@@ -1,13 +1,18 @@
-"""The history leaves out a large result, so an answer has a second form only if a gateway cannot make that."""
+"""An answer with tags says only what differs for other languages, and stays what earlier releases have stored."""
 
+import base64
 import dataclasses
+import json
+import math
+import os
+import zlib
 from pathlib import Path
-from typing import Any, Union
+from typing import Annotated, Any, Union
 
 import pydantic
 import pytest
 
-from tandem import _own_json
+from tandem import _own_json, _tagged, _wire
 from tandem._values import Codec
 
 
@@ -20,16 +25,71 @@ class Pet:
     name: str
 
 
-def own_parts(annotation, value):
+class Text(pydantic.BaseModel):
+    text: str
+
+    @pydantic.computed_field
+    @property
+    def size(self) -> int:
+        return len(self.text)
+
+
+class Salted(Text):
+    @pydantic.computed_field
+    @property
+    def salt(self) -> str:
+        return os.urandom(10000).hex()
+
+
+class Hidden(Salted):
+    text: Annotated[str, pydantic.PlainSerializer(lambda _: "****", when_used="json")]
+
+
+def stored(annotation, value, is_result=True):
+    """Returns the answer without the addition, and with it."""
     codec, parts = Codec("result", annotation), []
-    return _own_json.parts_for(codec, value, codec.write(value, parts, with_secrets=True), parts)
+    data = codec.write(value, parts, with_secrets=True)
+    return _tagged.pack(data, parts), _own_json.pack(codec, value, data, parts, is_result)
 
 
-@pytest.mark.parametrize(("annotation", "value"), [(list[Union[Person, Pet]], [Pet("a")]), (Any, [Path("a")])])
-def test_the_name_of_a_class_needs_no_second_form(annotation, value):
-    assert own_parts(annotation, value) == []
+def own_form(record):
+    return json.loads(zlib.decompress(base64.b64decode(record.pop(_tagged.NOTE)["json"])))
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"), [(list[Union[Person, Pet]], [Pet("a")]), (Any, [Path("a")]), (list[float], [math.nan])]
+)
+def test_most_answers_need_no_addition(annotation, value):
+    bare, message = stored(annotation, value)
+    assert message == bare
+
+
+def test_a_value_that_its_annotation_converts_is_stored_converted():
+    assert _wire.to_json(stored(list[float], [True, 2])[1]) == b"[1.0,2.0]"
 
 
 def test_a_number_of_numpy_has_its_own_form():
     numpy = pytest.importorskip("numpy")
-    assert own_parts(Any, {"a": numpy.datetime64("2026-01-02")}) != []
+    data, _ = _tagged.unpack(stored(Any, {"a": numpy.datetime64("2026-01-02")})[1])
+    assert own_form(data) == {"plain": {"a": "2026-01-02"}}
+
+
+def test_the_first_record_notes_what_differs():
+    bare, message = stored(dict[str, Text], {"a": Text(text="a" * 500000), "b": Text(text="")})
+    assert own_form(message["a"]) == {"patch": {"a": {"size": [500000]}, "b": {"size": [0]}}}
+    assert message == bare
+
+
+@pytest.mark.parametrize(
+    ("room", "is_result", "form"), [(1000, True, "refused"), (1000, False, "patch"), (-1, True, "patch")]
+)
+def test_an_addition_takes_no_result_out_of_the_history(room, is_result, form):
+    _, message = stored(Hidden, Hidden(text="a" * (_own_json.MAX_KEPT - len('{"text":""}') - room)), is_result)
+    assert (len(_wire.to_json(message)) <= _own_json.MAX_KEPT) == (form == "refused")
+    assert own_form(message).keys() == {form}
+
+
+@pytest.mark.parametrize(("kind", "room"), [(Salted, 1000), (Text, 0), (Hidden, 0)])
+def test_a_result_without_room_stays_as_earlier_releases_have_it(kind, room):
+    bare, message = stored(kind, kind(text="a" * (_own_json.MAX_KEPT - len('{"text":""}') - room)))
+    assert message == bare

@@ -13,6 +13,7 @@ from typing import Annotated, Any, Optional
 
 import pydantic
 import pytest
+import shop
 from background import Stop, gather, span, tour
 from drawn import answer, exactly, send, signature
 
@@ -237,3 +238,27 @@ def test_a_set_of_runs_to_wait_for_has_one_order():
     ids = sorted(span.queue(1).id for _ in range(6))
     id = uuid.uuid4()
     assert gather.options(id=id, after=set(ids)).queue().id == gather.options(id=id, after=ids).queue().id
+
+
+@pytest.mark.parametrize(("option", "count"), [("id", 20000), ("key", 20000), ("run_id", 100)])
+def test_a_large_repeat_may_have_another_order(shop_cluster, option, count):
+    one = {f"{i:060}": {"a": i, "b": 1.0} for i in range(count)}
+    other = {key: {"b": 1, "a": item["a"]} for key, item in reversed(one.items())}
+
+    def check(start, one, other):
+        same = {option: tandem.new_id()}
+        assert start(one, same) == start(other, same)
+        with pytest.raises(tandem.BadRequest, match="another request"):
+            start({**one, "c": 1}, same)
+
+    with shop_cluster.client() as client:
+        check(lambda value, same: client.start("shop/echo", {"value": value}, queue=True, **same).id, one, other)
+        if option == "key":
+            check(lambda value, same: client.call("shop/echo", {"value": value}, **same), one, other)
+    if option != "run_id":
+        first, second = colliding(int)
+        one, other = {**one, "x": b"x", "y": b"y", "set": first}, {"set": second, "y": b"y", "x": b"x", **other}
+        check(lambda value, same: shop.echo.options(**same).queue(value).id, one, other)
+    if option == "key":
+        check(lambda value, same: shop.echo.options(**same).remote(value), one, other)
+        check(lambda value, same: shop.echo.options(priority=1, **same).remote(value), one, other)

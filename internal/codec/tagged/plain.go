@@ -26,17 +26,17 @@ func Plain(text []byte) ([]byte, error) {
 	if !DependsOnFormat(text) {
 		return text, nil
 	}
-	var c converter
-	if HasMagicText(text) {
-		data := fromText(text, len(text))
-		text, _ = splitHead(data)
-		c.parts = partsOf(data)
-		if own, ok := ownFormOf(text, c.parts); ok && own.Refused != "" {
-			return nil, errors.New(own.Refused)
-		} else if ok {
-			return own.Plain, nil
-		}
+	text, parts := Unpack(text)
+	own, err := ownFormOf(text, parts)
+	switch {
+	case err != nil:
+		return nil, err
+	case own.Refused != "":
+		return nil, errors.New(own.Refused)
+	case own.Plain != nil:
+		return own.Plain, nil
 	}
+	c := converter{parts: parts}
 	if err := c.value(text, 0); err != nil && c.failedAt != "" {
 		return nil, fmt.Errorf("%w in result%.200s", err, c.failedAt)
 	} else if err != nil {
@@ -45,24 +45,10 @@ func Plain(text []byte) ([]byte, error) {
 	if !json.Valid(c.out) {
 		return nil, errDamaged
 	}
-	return c.out, nil
-}
-
-// An ownForm is the last part of a packed answer if no tag refers to that part. Readers of tags ignore it. It has one of
-// its two members.
-type ownForm struct {
-	Plain   json.RawMessage `json:"plain"`
-	Refused string          `json:"refused"`
-}
-
-func ownFormOf(value []byte, parts [][]byte) (own ownForm, ok bool) {
-	last := len(parts) - 1
-	isUsed := func(tag string) bool { return bytes.Contains(value, fmt.Appendf(nil, tag, last)) }
-	if last < 0 || slices.ContainsFunc([]string{`{"$bytes":%d}`, `{"$secret":%d}`, `{"$array":[%d,`}, isUsed) {
-		return own, false
+	if own.Patch != nil {
+		return patched(nil, c.out, own.Patch, 0)
 	}
-	ok = json.Unmarshal(parts[last], &own) == nil && (own.Plain != nil || own.Refused != "")
-	return own, ok
+	return c.out, nil
 }
 
 // A converter writes JSON without its tags, as pydantic writes the values for which they stand.
@@ -80,10 +66,13 @@ func (c *converter) addQuoted(text string) {
 }
 
 // next writes the comma before an item or a member, unless that is the first.
-func (c *converter) next() {
-	if last := c.out[len(c.out)-1]; last != '[' && last != '{' {
-		c.add(",")
+func (c *converter) next() { c.out = withComma(c.out) }
+
+func withComma(out []byte) []byte {
+	if last := out[len(out)-1]; last != '[' && last != '{' {
+		return append(out, ',')
 	}
+	return out
 }
 
 func (c *converter) value(text []byte, depth int) error {
@@ -140,7 +129,9 @@ func (c *converter) tag(name string, content []byte, depth int) (err error) {
 			return fmt.Errorf("it has a %.80s", class)
 		}
 		return c.value(content, depth)
-	case "$tuple", "$set", "$frozenset", "$date", "$decimal", "$uuid":
+	case "$set", "$frozenset":
+		return c.set(content, depth)
+	case "$tuple", "$date", "$decimal", "$uuid":
 		return c.value(content, depth)
 	case "$dict":
 		return c.dict(content, depth)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from . import _errors, _scope, _wire
@@ -59,7 +60,9 @@ class Attachment(RunReader):
         follow: bool,
         attempt: int | None,
         patience: float,
+        prove: Callable[[], Awaitable[None]],
     ) -> None:
+        self._prove = prove  # It raises unless the id may be used.
         self._impatient = gateway.impatient(patience)
         gateway = gateway if follow else self._impatient
         super().__init__(gateway, id)
@@ -69,6 +72,7 @@ class Attachment(RunReader):
         self._is_connected = False
 
     async def _cancel_by_id(self, id: str, reason: str, kill: bool) -> None:
+        await self._prove()
         with contextlib.suppress(NotFound):
             await cancel(self._impatient, self._parent, self._kind, id, reason, kill)
 
@@ -78,6 +82,7 @@ class Attachment(RunReader):
         return Request("GET", _wire.path("runs", self.id, "events", logs=bool(self._logs), **query))
 
     async def _prepare(self) -> tuple[Request, list[Source]]:
+        await self._prove()
         self._scope = _scope.current_visit()
         return self._request(), []
 

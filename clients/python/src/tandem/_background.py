@@ -18,6 +18,18 @@ class HasId(Protocol):
     def id(self) -> str: ...
 
 
+class ClaimedId(str):
+    """The whole id in a run from a function's attach, before the cluster has shown that it is a run of that function.
+
+    A client has the claim proved before it uses the id.
+    """
+
+    claim: Any  # See _claim.
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return str, (str(self),)
+
+
 class RunOptions(TypedDict, total=False):
     """Further arguments of `options`, `start` and `start_exec`. Each implies the queue."""
 
@@ -74,6 +86,25 @@ def list_text(words: str | Collection[str] | None) -> str | None:
 
 def id_of(work: HasId | str | uuid.UUID) -> str:
     return str(getattr(work, "id", work))
+
+
+def claim_of(work: object) -> Any:
+    """Returns the claim that must be proved before the id of work is used, or None."""
+    id = getattr(work, "id", work)
+    return id.claim if isinstance(id, ClaimedId) and not id.claim.is_proved else None
+
+
+async def prove(client: object, *works: object) -> None:
+    """Raises NotFound if one of works is from the attach of a function, and is no run of that."""
+    for claim in filter(None, map(claim_of, works)):
+        await claim.prove(client, lambda _, claim=claim: claim.glance(client))
+
+
+async def prove_awaited(client: object, options: Mapping[str, Any]) -> None:
+    """Is like prove for the runs in RunOptions."""
+    after: Any = options.get("after")
+    is_list = isinstance(after, Collection) and not isinstance(after, str)
+    await prove(client, *(after if is_list else [after]), options.get("after_tree"))
 
 
 def _at(time: datetime | str) -> str | None:

@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Generator
 from typing import TYPE_CHECKING, Any, cast
 
 from . import _offline, _preset, _raised, _scope, _wire
+from ._background import prove_awaited
 from ._connection import Connection, Room
 from ._data import Run
 from ._definition import Definition
@@ -190,6 +191,8 @@ class Caller:
     async def _send(self, use: Callable[[AsyncJob[Any]], Awaitable[T]], message: Any, deadline: float) -> T:
         """Returns what use does for the first job that is not refused."""
         message = _wire.as_argument(message)
+        if self._is_queued and not _offline.recorder():
+            await prove_awaited(self.client, self.options.background)
         gateway, began = self.client._gateway.for_caller(), time.monotonic()
         if may_hang := self._may_hang(deadline):
             gateway = gateway.with_headers({"X-Tandem-Wait": "false"})

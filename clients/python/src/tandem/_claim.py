@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from . import _wire
-from ._background import id_of
+from ._background import ClaimedId, id_of
 from ._data import Run, parse_run
 from ._errors import Denied, NotFound
 from ._io import Work
@@ -24,15 +24,25 @@ _UNKNOWN = "run-not-found"
 class Claim:
     """An id that is said to be that of a run of a function. All ids for which that is wrong get the same error."""
 
+    is_proved = False  # Whether the cluster has named or shown the run.
+
     def __init__(self, function: Definition, id: str) -> None:
-        self._function, self._given = function, id_of(id)
+        self._function, self.given = function, id_of(id)
 
     @property
     def id(self) -> str:
         """The whole id. The cluster would also take a part of one, which is easy to guess."""
         with contextlib.suppress(ValueError):
-            return str(uuid.UUID(self._given))
+            return str(uuid.UUID(self.given))
         raise self._unknown()
+
+    def for_others(self) -> str:
+        """Returns the id in a form that a client uses only after the proof."""
+        if self.is_proved:
+            return self.given
+        id = ClaimedId(self.id)
+        id.claim = self
+        return id
 
     def check(self, run: Run) -> None:
         if not self._function.may_attach(run):
@@ -50,6 +60,7 @@ class Claim:
                 raise
         else:
             self.check(run)
+            self.given, self.is_proved = run.id, True
             return run
         raise self._unknown()  # Here it has no context, which would tell the cases apart.
 
@@ -66,7 +77,7 @@ class Claim:
         hint = "give the whole id of a run of this function; tandem runs lists them"
         if _handler_job():
             hint += "; unless its app has an owner, a job finds only the runs that it has started"
-        message = f"no run of {self._function.name} has the id {self._given[:40]!r}"
+        message = f"no run of {self._function.name} has the id {self.given[:40]!r}"
         return NotFound(message, code=_UNKNOWN, http_status=404, begun=False, hint=hint)
 
 

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, cast
 from . import _job, _json, _offline, _outage, _parent, _preset, _saved, _scope, _trace, _wire
 from ._address import Verify
 from ._attach import Attachment
-from ._background import HasId, RunOptions, id_of, queue_seconds
+from ._background import HasId, RunOptions, claim_of, id_of, prove, prove_awaited, queue_seconds
 from ._cancel import cancel
 from ._data import Batch, Completed, Output, Retried, Run, Stopped, parse_batch, parse_retried, parse_run
-from ._errors import NotFound, Timeout
+from ._errors import ConnectionLost, NotFound, Timeout, Unavailable
 from ._files import Destination, Files, Input, LocalPath, Paths, read_argument
 from ._gateway import Gateway
 from ._io import IO
@@ -358,6 +358,8 @@ class AsyncClient(_Schedules):
         RunOptions has the options for retries, for later and unique runs, and for runs that wait for others.
         """
         request = _json.request(_wire.run_request, target, await read_argument(self._gateway.io, arg))
+        if key is not None or run_id is not None or background.get("id") is not None:
+            _json.add_digest(request, self._gateway.headers, is_run_id=key is None and run_id is not None)
         lease, options = _preset.expand(target, lost_after, background)
         _wire.add_lost_after(request, lease)
         order = Order(priority, group, replace, at_once, options)
@@ -421,6 +423,7 @@ class AsyncClient(_Schedules):
             given.update(given.pop("background"))
             request.body = argument
             return cast(Run, recorder._add_run(request, gateway.headers, retry.id, given))
+        await prove_awaited(self, order.background)
         if queue:  # Its time begins with its work, and may be too short for a request.
             run = parse_run(await retry.send(attempt=seconds + _job.LATE))
             if error := order.error_for(run):
@@ -449,6 +452,7 @@ class AsyncClient(_Schedules):
         tree selects a run and its descendants. actor is the name of an app or a pool, and endpoint that of a function.
         These two have no index, so add state, label or since if the history is large.
         """
+        await prove(self, tree)
         states = state if state is None or isinstance(state, str) else ",".join(state)
         query = {
             "state": states,
@@ -472,11 +476,15 @@ class AsyncClient(_Schedules):
 
     async def get_run(self, run: HasId | str) -> Run:
         """Returns what is known about a run now, with its result."""
+        if claim := claim_of(run):
+            return cast(Run, await claim.prove(self, self.get_run))
         return parse_run(await self._impatient().ask_briefly(Request("GET", _wire.path("runs", id_of(run)))))
 
-    async def _find_run(self, id: str) -> Run:
+    async def _find_run(self, run: HasId | str) -> Run:
         """Is like get_run, but outlasts an outage."""
-        gateway = self._gateway.for_caller()
+        if claim := claim_of(run):
+            return cast(Run, await claim.prove(self, self._find_run))
+        gateway, id = self._gateway.for_caller(), id_of(run)
         return parse_run(await gateway.ask(Request("GET", _wire.path("runs", id)), retry=_outage.OutageRetry(gateway)))
 
     async def wait(self, run: HasId | str, *, timeout: Seconds | None = None, tree: bool = False) -> Run:
@@ -485,6 +493,8 @@ class AsyncClient(_Schedules):
         It keeps waiting while the cluster cannot be reached, and while the run is unknown.
         With tree, it also waits for all descendants. Run.tree then says how many runs have failed.
         """
+        if claim := claim_of(run):
+            return cast(Run, await claim.prove(self, lambda id: self._wait(id, timeout, tree, claim.check)))
         return await self._wait(run, timeout, tree, None)
 
     async def _wait(
@@ -540,7 +550,9 @@ class AsyncClient(_Schedules):
         logs is as for call. It changes the numbers of a function's values, so keep it when you pass after.
         """
         gateway = self._gateway.for_caller()
-        return Attachment(gateway, id_of(run), after, tail, follow, attempt, self._patience())._showing(logs)
+        id = cast(str, getattr(run, "id", run)) if claim_of(run) else id_of(run)
+        job = Attachment(gateway, id, after, tail, follow, attempt, self._patience(), lambda: prove(self, id))
+        return job._showing(logs)
 
     async def cancel(
         self,
@@ -559,6 +571,11 @@ class AsyncClient(_Schedules):
         """
         gateway, parent = self._impatient(), _parent.find_parent(self._program_job)
         try:
+            await prove(self, work)
+        except (ConnectionLost, Timeout, Unavailable) as error:
+            error.begun, error.hint = False, f"the cancel is not stored; {error.hint or 'cancel again later'}"
+            raise
+        try:
             return Stopped(*await cancel(gateway, parent, "runs", id_of(work), reason, kill, tree, chain))
         except NotFound:
             return Stopped(*await cancel(gateway, parent, "contexts", id_of(work), reason, kill, tree, chain))
@@ -569,6 +586,7 @@ class AsyncClient(_Schedules):
         env and no_input are as for retry_batch.
         """
         data = _wire.to_json({"no_input": no_input} | _wire.env_members(env))
+        await prove(self, run)
         request = Request("POST", _wire.path("runs", id_of(run), "retry"), {"Content-Type": _wire.JSON}, data)
         return parse_run(await self._impatient().ask_briefly(request, probes=True))
 

@@ -2,6 +2,7 @@
 
 A gateway ignores the order of a $set. But a set of records, or one behind a serializer, travels as a list. That list
 keeps the order of its process, because the ids and keys that earlier releases have stored match only the same bytes.
+For that reason, no argument is sorted. So one that is too large for a gateway to compare needs a digest, too.
 """
 
 from __future__ import annotations
@@ -10,10 +11,13 @@ import contextlib
 import hashlib
 import json
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from ._tagged import Refused, bytes_of, is_array
-from ._values import Codec
+from ._tagged import Refused, bytes_of, is_array, unpack
+from ._wire import JSON, TAGS, Request
+
+if TYPE_CHECKING:
+    from ._values import Codec
 
 HEADER = "X-Tandem-Argument-Digest"
 _UNORDERED = "$set", "$frozenset", "$dict"
@@ -25,6 +29,21 @@ def headers(codecs: Mapping[str, Codec], given: Mapping[str, Any]) -> dict[str, 
         return {}
     forms = {name: _forms(codecs[name], value) for name, value in given.items()}
     return {HEADER: hashlib.sha256(_text(forms).encode()).hexdigest()}
+
+
+def headers_of_body(request: Request) -> dict[str, str]:
+    """Returns the header for the argument in the body of request. Plain bytes need none."""
+    kind, body = request.headers["Content-Type"], bytes(request.body)
+    is_json, has_tags = kind.startswith(JSON), kind.endswith(TAGS)
+    if not is_json and not has_tags:
+        return {}
+    data = json.loads(body, parse_float=_number) if is_json else body
+    form = [TAGS, _normal(*unpack(data), False)] if has_tags else [JSON, data]
+    return {HEADER: hashlib.sha256(_text(form).encode()).hexdigest()}
+
+
+def _number(text: str) -> float:
+    return int(number) if (number := float(text)).is_integer() else number
 
 
 def _forms(codec: Codec, value: Any) -> list[Any]:
@@ -43,7 +62,7 @@ def _normal(data: Any, parts: Sequence[Any], sorts_lists: bool) -> Any:
         items = [_normal(item, parts, sorts_lists) for item in data]
         return sorted(items, key=_text) if sorts_lists else items
     if type(data) is not dict:
-        return data
+        return int(data) if type(data) is float and data.is_integer() else data
     tag = next(iter(data)) if len(data) == 1 else ""
     content: Any = data.get(tag)
     if tag == "$bytes":
@@ -53,7 +72,9 @@ def _normal(data: Any, parts: Sequence[Any], sorts_lists: bool) -> Any:
     elif tag == "$secret":
         content = _normal(json.loads(parts[content]), parts, sorts_lists)
     elif tag in _UNORDERED:
-        content = sorted(_normal(content, parts, sorts_lists), key=_text)
+        if tag == "$dict" and len(content) > 1 and content[0][0] == content[1][0]:  # The key of a note is any one.
+            content = [[content[0][1]], *content[1:]]
+        tag, content = tag.replace("frozen", ""), sorted(_normal(content, parts, sorts_lists), key=_text)
     else:
         return {key: _normal(item, parts, sorts_lists) for key, item in data.items()}
     return {tag: content}

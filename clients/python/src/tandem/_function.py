@@ -14,7 +14,7 @@ from . import _preset
 from ._background import RunOptions, headers_of
 from ._cron import Cron, add_schedule, remove_schedule
 from ._earlier import format_of_arguments
-from ._errors import BadValue, ConnectionLost, Error, OutputLost, Timeout, Unavailable
+from ._errors import BadValue, Error, OutputLost
 from ._io import Work
 from ._io_blocking import complete
 from ._logs import Logs
@@ -191,39 +191,23 @@ class FunctionRun(Generic[R]):
         self._endpoint = endpoint
         # The other options are about the start of a run.
         self._options = Options(on_behalf_of=options.on_behalf_of, logs=options.logs) if options else Options()
-        self.id = id
-        """The id that `attach`, `tandem wait` and `tandem cancel` take."""
-        self._claim: Claim | None = Claim(endpoint, id)  # It is None once the cluster has named or shown the run.
-        self._id = id  # As the cluster spells it, from then on.
+        self._claim = Claim(endpoint, id)
+
+    @property
+    def id(self) -> str:
+        """The id that `attach`, `tandem wait` and `tandem cancel` take. It raises NotFound for a part of an id."""
+        return self._claim.for_others()
 
     def __repr__(self) -> str:
-        return f"<run {self.id} of {self._endpoint.name}>"
+        return f"<run {self._claim.given} of {self._endpoint.name}>"
 
     def _caller(self, is_blocking: bool) -> Caller:
         return self._endpoint.caller(self._options, is_blocking)
 
     def _started(self) -> Self:
         """Notes that the id is the cluster's answer to a start, and needs no check."""
-        self._claim = None
+        self._claim.is_proved = True
         return self
-
-    async def _find(self, caller: Caller, find: Callable[[str], Work[Run]]) -> Run:
-        """Returns what find returns for the id. It raises NotFound unless that is a run of the function."""
-        if not (claim := self._claim):
-            return await find(self._id)
-        run = await claim.prove(caller.client, find)
-        self._id, self._claim = run.id, None
-        return run
-
-    async def _checked_id(self, caller: Caller) -> str:
-        """Returns the id for a request that changes the run."""
-        if claim := self._claim:
-            await self._find(caller, lambda _: claim.glance(caller.client))
-        return self._id
-
-    def _wait(self, caller: Caller, timeout: Seconds | None, tree: bool) -> Work[Run]:
-        claim = self._claim
-        return self._find(caller, lambda id: caller.client._wait(id, timeout, tree, claim.check if claim else None))
 
     @property
     def result(self) -> Method[..., R]:
@@ -236,19 +220,14 @@ class FunctionRun(Generic[R]):
     @property
     def status(self) -> Method[[], Run]:
         """status() returns what is known about the run now."""
-
-        def status(is_blocking: bool) -> Work[Run]:
-            caller = self._caller(is_blocking)
-            return self._find(caller, caller.client.get_run)
-
-        return Method(status)
+        return Method(lambda is_blocking: self._caller(is_blocking).client.get_run(self))
 
     @property
     def wait(self) -> Method[..., Run]:
         """wait(timeout=None, tree=False) waits for the end of the run, or of its whole tree, however that ends."""
 
         def wait(is_blocking: bool, timeout: Seconds | None = None, *, tree: bool = False) -> Work[Run]:
-            return self._wait(self._caller(is_blocking), timeout, tree)
+            return self._caller(is_blocking).client.wait(self, timeout=timeout, tree=tree)
 
         return Method(wait)
 
@@ -257,8 +236,7 @@ class FunctionRun(Generic[R]):
         """retry() queues the job of an ended run again, and returns the new run."""
 
         async def retry(is_blocking: bool) -> FunctionRun[R]:
-            caller = self._caller(is_blocking)
-            repeat = await caller.client.retry(await self._checked_id(caller))
+            repeat = await self._caller(is_blocking).client.retry(self)
             return FunctionRun[R](self._endpoint, repeat.id, self._options)._started()
 
         return Method(retry)
@@ -268,13 +246,7 @@ class FunctionRun(Generic[R]):
         """cancel(reason="", kill=False, tree=False, chain=False) cancels the run, its tree or its chain, and waits."""
 
         async def cancel(is_blocking: bool, *args: Any, **kwargs: Any) -> Stopped:
-            caller = self._caller(is_blocking)
-            try:
-                id = await self._checked_id(caller)
-            except (ConnectionLost, Timeout, Unavailable) as error:
-                error.begun, error.hint = False, f"the cancel is not stored; {error.hint or 'cancel again later'}"
-                raise
-            return await caller.client.cancel(id, *args, **kwargs)
+            return await self._caller(is_blocking).client.cancel(self, *args, **kwargs)
 
         return Method(cancel)
 
@@ -285,8 +257,8 @@ class FunctionRun(Generic[R]):
             caller = self._caller(is_blocking)
 
             async def attach() -> tuple[Any, bool | None]:
-                is_exact = self._is_exact(await self._find(caller, caller.client._find_run))
-                job = caller.client.attach(self._id, logs=self._options.logs or False)
+                is_exact = self._is_exact(await caller.client._find_run(self))
+                job = caller.client.attach(self, logs=self._options.logs or False)
                 return await job.__aenter__(), is_exact
 
             return _Stream(caller, attach)
@@ -297,7 +269,7 @@ class FunctionRun(Generic[R]):
         if awaited := _awaited_without_calls(self.id):
             return awaited[0]
         caller = self._caller(is_blocking)
-        return await self._read(caller, await self._wait(caller, timeout, False), timeout is None)
+        return await self._read(caller, await caller.client.wait(self, timeout=timeout), timeout is None)
 
     def _result_of(self, run: Run) -> Any:
         """Returns the result of a run that is known to be over, without a wait that would outlast an outage."""
@@ -326,11 +298,7 @@ def _awaited_without_calls(id: str) -> list[Any]:
     job = _handler_job()
     if not getattr(getattr(job, "after", None), "_url", "") or job.token:
         return []
-    try:
-        whole = uuid.UUID(str(id))
-    except ValueError:
-        return []
-    return list(job.after._values(str(whole)))
+    return list(job.after._values(id))
 
 
 async def _end_of(job: Any) -> Any:
@@ -413,7 +381,8 @@ class _Remote(Generic[P, R]):
     def attach(self, id: str) -> FunctionRun[R]:
         """Returns the run of this function that has the whole id. It sends nothing, and the id may come from a user.
 
-        For any other id, each method of the run raises NotFound. The method of an entity finds only runs of its key.
+        For any other id, each use of the run raises NotFound, also by a Client or in the option after. The method of an
+        entity finds only runs of its key.
         """
         return FunctionRun(self._endpoint, id, self._options)
 

@@ -138,6 +138,8 @@ class AsyncJob(Generic[V]):
         arg = self._arg if type(self._arg) in _PLAIN else await read_argument(self._io, self._arg)
         self._arg = None
         request = _json.request(_wire.endpoint_request, self._target, arg)
+        if self._key is not None:
+            _json.add_digest(request, self._gateway.headers)
         return request, [] if self._input is None else [self._open(self._input)]
 
     async def _outcome(self) -> Any:

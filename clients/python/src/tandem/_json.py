@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from . import _wire
@@ -14,6 +14,7 @@ T = TypeVar("T")
 
 # What json makes of a key that is no text. It does not notice if the dict has that text as a key, too.
 _CONVERTED_KEY = re.compile(rb'"(?:-?\d[\d.e+-]*|true|false|null)":')
+_MAX_COMPARED, _MAX_COMPARED_CHEAPLY = 1 << 20, 4 << 10  # As in Go's package gateway.
 
 
 def encode(value: Any, name: str) -> bytes:
@@ -28,6 +29,19 @@ def request(make: Callable[[Target, Any], Request], target: Target, arg: Any) ->
         return made.headers["Content-Type"] == _wire.JSON and _repeats_key(bytes(made.body))
 
     return _write(lambda value: make(target, value), loses_key, arg, "arg")
+
+
+def add_digest(request: Request, given: Iterable[tuple[str, str]], is_run_id: bool = False) -> None:
+    """Lets a repeat of request have another order, even if its argument is too large for a gateway to compare.
+
+    given are the headers of the client. With is_run_id, only that option makes it a repeat.
+    """
+    limit = _MAX_COMPARED_CHEAPLY if is_run_id else _MAX_COMPARED
+    if len(request.body) > limit // 2:  # An equal argument may be twice as long: 1.0 for 1.
+        from . import _digest  # It takes long to load.
+
+        if _digest.HEADER not in dict(given):
+            request.headers.update(_digest.headers_of_body(request))
 
 
 def _write(write: Callable[[Any], T], loses_key: Callable[[T], bool], value: Any, name: str) -> T:

@@ -1,73 +1,180 @@
 """Lets callers in other languages read an answer with tags.
 
 A gateway makes plain JSON by removing the tags; see Plain in Go's package tagged. It does not know the classes, which
-may have JSON of their own, such as a computed field, or may have none. The answer then gets one more part that says so.
-No tag refers to that part, so readers of tags ignore it.
+may have JSON of their own, such as a computed field, or may have none. The answer then also says what differs.
+
+That goes into the note of its first record, which all readers of tags ignore. So the answer stays the JSON that earlier
+releases have stored. Only an answer without any object gets one more part, to which no tag refers.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import base64
+import itertools
+import json
+import zlib
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from . import _libraries, _schema, _tagged
-from ._classes import is_users
+from ._classes import is_record, is_users
 from ._errors import BadValue
+from ._marks import COLLECTIONS, SEQUENCES
 from ._plan import UNUSUAL
-from ._values import Codec
-from ._wire import to_json
+from ._tagged import NOTE
+from ._values import Codec, _warn_once
+from ._wire import Pieces, to_json
 
+MAX_KEPT = 512 << 10  # The history keeps a result of so many bytes; see MaxRecordResult in Go's package journal.
 _FEW_BYTES = 1 << 16  # More bytes and arrays are slow to compare, so their annotation alone decides.
-# Limit (python): JSON that a class writes itself, in the result of a run that Python has started: {bytes}. Other
-# languages get an error.
+# Limit (python): JSON that a class writes itself, in the result of a run that Python has started: {bytes}, or the room
+# that the result leaves in the history. Other languages get no computed fields, or an error if other values differ.
 _MAX_OWN = 8 << 20
-_TOO_LARGE = "its classes write their own JSON, and it is too large to keep in both forms"
+_TOO_LARGE = to_json({"refused": "the JSON of its classes is too large to keep"})
 
 
-def parts_for(codec: Codec, value: Any, data: Any, parts: Sequence[Any]) -> list[bytes]:
-    """Returns that part, or none if removing the tags is enough. codec has written value as data and parts."""
+def pack(codec: Codec, value: Any, data: Any, parts: Sequence[Any], is_result: bool) -> Any:
+    """Is like _tagged.pack for what codec has written for value.
+
+    A result that the history would keep without the addition is also kept with it.
+    """
+    bare = _tagged.pack(data, parts)
+    if not (forms := _forms_or_refusal(codec, value, data, parts)):
+        return bare
+    must_fit = is_result and _fits(bare)
+    if (converted := _converted(codec, value)) and (not must_fit or _fits(converted[0])):
+        return converted[0]
+    data = json.loads(to_json(data))  # It may share a dict with value.
+    hosts = itertools.chain(_objects(value, data, only_records=True), _objects(value, data, only_records=False))
+    unused: dict[str, Any] = {}
+    host = next(hosts, unused)
+    note = host.pop(NOTE, {})
+    for form in (form for form in forms if len(form) <= _MAX_OWN):
+        host[NOTE] = {"json": base64.b64encode(zlib.compress(form)).decode(), **note}
+        message = _tagged.pack(data, [*parts, form] if host is unused else parts)
+        if not must_fit or _fits(message):
+            return message
+    _warn_once(
+        "other languages get a large result without the JSON of its classes, such as computed fields: return less"
+    )
+    return bare
+
+
+def _converted(codec: Codec, value: Any) -> list[Any]:
+    """Returns a message that needs no addition, in a list, if value only lacks the annotated types, as 1 for True."""
+    if _has_own_json(codec.core_schema(), set()):
+        return []
+    parts: list[Any] = []
     try:
-        own = _own_form(codec, value, data, parts)
+        arrived = codec._write(value, []).arrived
+        data = codec.encode(arrived, parts)
+    except (_tagged.Refused, *_tagged.DAMAGE):  # A validator may take only the first form.
+        return []
+    return [] if _forms_or_refusal(codec, arrived, data, parts) else [_tagged.pack(data, parts)]
+
+
+def _fits(message: Any) -> bool:
+    if isinstance(message, (bytes, Pieces)):
+        return (len(message) + 2) // 3 * 4 + 2 <= MAX_KEPT  # As a string with base64.
+    return len(to_json(message)) <= MAX_KEPT
+
+
+def _objects(value: Any, data: Any, only_records: bool) -> Iterator[dict[str, Any]]:
+    """Yields the objects in data that can take a note. A reader of tags in another language may loop over a dict."""
+    if getattr(type(value), "__pydantic_root_model__", False):
+        value = value.root
+    tag = next(iter(data)) if type(data) is dict and len(data) == 1 else ""
+    inner: Any = ()
+    if tag == "$dict" and (is_record(type(value)) or isinstance(value, Mapping)):
+        pairs = data[tag]
+        if len(pairs) > 1 and pairs[0][0] == pairs[1][0]:
+            yield pairs[0][1]  # It is a note, and gets one of its own.
+        elif isinstance(value, Mapping):
+            inner = zip(value.values(), (item for _, item in pairs))
+    elif tag in ("$tuple", "$set", "$frozenset") or (tag.startswith("$is:") and tag[4:] not in _libraries.NAMES):
+        inner = [(value, data[tag])]
+    elif type(data) is dict and data and not tag.startswith("$"):  # A note without other members would be a tag.
+        if is_record(type(value)) or not only_records:
+            yield data
+        if isinstance(value, Mapping):
+            inner = ((value.get(key), item) for key, item in data.items())
+    elif type(data) is list and isinstance(value, COLLECTIONS):
+        inner = zip(value, data)
+    for item, written in inner:
+        if type(written) in (dict, list):
+            yield from _objects(item, written, only_records)
+
+
+def _forms_or_refusal(codec: Codec, value: Any, data: Any, parts: Sequence[Any]) -> list[bytes]:
+    """Returns ownForms of Go's package tagged, the best first, or none if removing the tags is enough."""
+    try:
+        return _forms(codec, value, data, parts)
     except BadValue as error:
-        own = to_json({"refused": str(error)})
+        why = str(error)
     except Exception as error:  # A serializer that only other languages need must not fail the run.
-        own = to_json({"refused": f"writing it has raised {type(error).__name__}"})
-    return [own] if own else []
+        why = f"writing it has raised {type(error).__name__}"
+    if b'{"$float":' in to_json(data):  # A gateway refuses NaN itself.
+        return []
+    return [to_json({"refused": why}), _TOO_LARGE]
 
 
-def _own_form(codec: Codec, value: Any, data: Any, parts: Sequence[Any]) -> bytes | None:
+def _forms(codec: Codec, value: Any, data: Any, parts: Sequence[Any]) -> list[bytes]:
     if _tagged.is_plain(value) and type(value) in codec._simple:
-        return None
+        return []
     if (plan := codec._plan) and plan.is_sure and plan.write(value, []) is not UNUSUAL:
-        return None
+        return []
     size = sum(part.nbytes if _tagged.is_array(part) else len(part) for part in parts)
     if size > _FEW_BYTES and not _has_own_json(codec.core_schema(), set()):
-        return None
-    if size > _MAX_OWN:
-        raise BadValue(_TOO_LARGE)
-    plain = to_json(codec.write_plain(value))
-    if plain == _without_tags(data, parts):
-        return None
-    if len(plain) > _MAX_OWN:
-        raise BadValue(_TOO_LARGE)
-    return b'{"plain":%s}' % plain
+        return []
+    plain = codec.write_plain(value)
+    if not (without := _without_tags(data, parts)):
+        return [to_json({"plain": plain}), _TOO_LARGE]
+    if (patch := _patch(*without, plain)) is None:
+        return []
+    # Earlier releases have given readers all but the computed fields, and their programs must not fail now.
+    return [to_json({"patch": patch}), *([] if _only_adds(without[1], plain) else [_TOO_LARGE])]
 
 
-def _without_tags(data: Any, parts: Sequence[Any]) -> bytes | None:
-    """Returns the JSON that a gateway makes, or None if that may have none."""
+def _only_adds(made: Any, plain: Any) -> bool:
+    if type(made) is type(plain) is dict:
+        return all(key in plain and _only_adds(item, plain[key]) for key, item in made.items())
+    if type(made) is type(plain) is list:
+        return len(made) == len(plain) and all(map(_only_adds, made, plain))
+    return bool(made == plain)
+
+
+def _without_tags(data: Any, parts: Sequence[Any]) -> tuple[Any, Any] | None:
+    """Returns data as built-in values, and the JSON that a gateway makes of it. It returns None if that may fail."""
 
     def unnamed(reader: _tagged.Reader, name: str, content: Any) -> Any:
-        value = reader.read(content)
-        if name in _libraries.NAMES or isinstance(value, tuple):  # A gateway takes no named tuple for a key.
+        if name in _libraries.NAMES:
             raise _tagged.Refused("needs its class")
-        return value
+        value = reader.read(content)
+        return list(value) if isinstance(value, tuple) else value  # A gateway takes no named tuple for a key.
 
     reader = _tagged.Reader(parts, unnamed, is_own=True)
     try:
-        plain = to_json(_schema.flatten(reader.read(data), {}))
+        value = reader.read(data)
+        made = _schema.flatten(value, {})
     except (_tagged.Refused, *_tagged.DAMAGE):
         return None
-    return None if reader.secrets else plain
+    return None if reader.secrets else (value, made)
+
+
+def _patch(value: Any, made: Any, plain: Any) -> Any:
+    """Returns what turns made, the JSON of value, into plain; see patched in Go's package tagged."""
+    if type(value) is dict and type(plain) is dict and [*plain] == [key for key in made | plain if key in plain]:
+        changes = {
+            key: _patch(item, made[key], plain[key]) if key in plain else [] for key, item in zip(made, value.values())
+        }
+        changes.update({key: [item] for key, item in plain.items() if key not in made})
+        return {key: change for key, change in changes.items() if change is not None} or None
+    if isinstance(value, SEQUENCES) and type(plain) is list and len(made) == len(plain):
+        items = list(map(_patch, value, made, plain))
+        return {"items": items} if any(items) else None
+    if type(made) is type(plain) and type(made) in (str, int):
+        return None if made == plain else [plain]
+    return None if to_json(made) == to_json(plain) else [plain]
 
 
 def _has_own_json(node: Any, seen: set[int]) -> bool:

@@ -14,10 +14,10 @@ from typing import Any
 
 import pydantic
 
-from . import _schema, _tagged
-from ._classes import SECRETS, Classes, is_record, nodes, origin
+from . import _schema, _sets, _tagged
+from ._classes import SECRETS, is_record, nodes
 from ._errors import BadValue
-from ._marks import COLLECTIONS, SETS, member, members
+from ._marks import COLLECTIONS, SETS, members
 from ._tagged import DAMAGE, Refused, at, each
 from ._values import Codec
 
@@ -50,7 +50,7 @@ def _convert(value: Any) -> Any:
         return _dict(value)
     if isinstance(value, COLLECTIONS):
         items = each(_convert, value)
-        return sorted(items, key=_order) if isinstance(value, SETS) else items
+        return _sets.ordered(items) if isinstance(value, SETS) else items
     if is_record(type(value)):
         return _record(value)
     if hasattr(value, "tolist") and not isinstance(value, memoryview):  # Scalars and arrays of numpy, and tensors.
@@ -83,12 +83,6 @@ def _key(key: Any) -> str:
     return json.dumps(converted)
 
 
-def _order(item: Any) -> tuple[str, Any]:
-    if type(item) in (int, float):
-        return "number", item
-    return ("text", item) if type(item) is str else ("other", json.dumps(item, sort_keys=True))
-
-
 @functools.lru_cache(maxsize=256)
 def _codec(kind: type) -> Codec | None:
     """Returns None if pydantic cannot use the annotations of a class, as with names that only type checkers import."""
@@ -104,8 +98,7 @@ def _record(value: Any) -> Any:
     kind: Any = type(value)
     if codec := _codec(kind):
         try:
-            arrived, data = codec.encode_plain(value)
-            return _sort_sets(codec._classes, arrived, data)
+            return codec.encode_plain(value)
         except Refused:
             if isinstance(value, pydantic.BaseModel) or _hides_or_renames(codec):
                 raise
@@ -118,19 +111,3 @@ def _hides_or_renames(codec: Codec) -> bool:
     """Reports whether the JSON of a dataclass may differ from its fields, so that only pydantic can write it."""
     fields = (node for node in nodes(codec.core_schema()) if node["type"] == "dataclass-field")
     return codec._classes.has_serializer or any(field.get(name) for field in fields for name in _FIELD_SETTINGS)
-
-
-def _sort_sets(classes: Classes, value: Any, data: Any) -> Any:
-    """Returns the JSON data of value, in which the list for each set is sorted."""
-    if getattr(type(value), "__pydantic_root_model__", False):
-        value = value.root
-    if type(data) is dict and is_record(type(value)):
-        names = classes.fields.get(origin(type(value)), {})
-        return {key: _sort_sets(classes, member(value, names.get(key, key)), item) for key, item in data.items()}
-    if type(data) is dict and isinstance(value, Mapping) and len(value) == len(data):
-        items = (value.get(key, own) for key, own in zip(data, value.values()))  # A key may have become text.
-        return {key: _sort_sets(classes, item, data[key]) for key, item in zip(data, items)}
-    if type(data) is not list or not isinstance(value, COLLECTIONS) or len(value) != len(data):
-        return data
-    listed = [_sort_sets(classes, *pair) for pair in zip(value, data)]
-    return sorted(listed, key=_order) if isinstance(value, SETS) else listed

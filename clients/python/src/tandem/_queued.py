@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from . import _errors, _scope, _wire
+from . import _errors, _json, _scope, _wire
 from ._attach import RunReader
 from ._data import parse_run
 from ._errors import BadRequest, ConnectionLost, Unavailable
@@ -32,6 +32,8 @@ class QueuedCall(RunReader):
         if scope := _scope.current.get():
             scope.add(self)
         request = _wire.run_request(self._target, self._arg)
+        if self._key is not None:
+            _json.add_digest(request, self._gateway.headers)
         self._deadline = math.inf  # The timeout starts with the work.
         if self._timeout < math.inf:
             request.headers["X-Request-Timeout"] = _wire.duration(self._timeout)

@@ -14,11 +14,11 @@ from typing import Any
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema, to_jsonable_python
 
-from . import _frames, _libraries
+from . import _frames, _libraries, _sets
 from ._classes import SECRETS, Declared, ignores_extra, is_users, keys_of, sees_input
 from ._compare import UNKNOWN
 from ._errors import BadValue
-from ._marks import COLLECTIONS
+from ._marks import COLLECTIONS, SETS
 from ._tagged import (
     MAX_DECIMAL_DIGITS,
     MAX_DIGITS,
@@ -158,7 +158,8 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
     if isinstance(value, (bytes, bytearray, memoryview)):
         return base64.b64encode(value).decode()
     if isinstance(value, COLLECTIONS):
-        return [at(i, flatten, item, declared) for i, item in enumerate(value)]
+        items = [at(i, flatten, item, declared) for i, item in enumerate(value)]
+        return _sets.ordered(items) if isinstance(value, SETS) else items
     if not isinstance(value, dict):
         return str(value) if isinstance(value, PurePath) else to_jsonable_python(value)
     if len(keys := attempt("has a key that JSON lacks", to_jsonable_python, dict.fromkeys(value))) != len(value):

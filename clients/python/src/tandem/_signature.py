@@ -61,9 +61,10 @@ class Signature:
             name: Codec(name, _of_parameter(p, hints.get(name, Any)), declared) for name, p in self._parameters.items()
         }
         result = hints.get("return", Any)
-        returned = (*typing.get_args(result)[2:], Any)[0] if streams(function) else Any
+        self._streams = streams(function)
+        returned = (*typing.get_args(result)[2:], Any)[0] if self._streams else Any
         self._returned = Codec("result", _eager(returned), declared)  # What a generator returns.
-        result = _eager((*typing.get_args(result), Any)[0] if streams(function) else result)
+        result = _eager((*typing.get_args(result), Any)[0] if self._streams else result)
         self._result = Codec("result", result, declared)
         for codec in *self._codecs.values(), self._result:
             codec.prepare(self._name)
@@ -120,7 +121,7 @@ class Signature:
             is_exact = _earlier.format_of_answer(message) == TAGS
         dropped: set[str] = set()
         try:
-            value = codec.read(*_unpack(message), dropped) if is_exact else codec.read_plain(message, dropped)
+            value = codec.read(*_unpack(message), dropped) if is_exact else codec.read_answer(message, dropped)
         except BadValue as error:
             error.begun, error.hint = True, f"the worker may have another version of {self._name}"
             raise
@@ -176,7 +177,7 @@ class Signature:
 
     def write_result(self, value: Any, is_exact: bool, is_shared: bool = False) -> Any:
         """With is_shared, others than the caller may read it, as with a run."""
-        return _write(self._result, value, is_exact, is_shared)
+        return _write(self._result, value, is_exact, is_shared, not self._streams)
 
     def write_returned(self, value: Any, is_exact: bool, is_shared: bool = False) -> Any:
         """A value that cannot be sent fails only those who ask for it. Most callers want only the stream."""
@@ -184,7 +185,7 @@ class Signature:
             return None
         try:
             self._returned.prepare(self._name)
-            return _write(self._returned, value, is_exact, is_shared)
+            return _write(self._returned, value, is_exact, is_shared, True)
         except (BadValue, TypeError) as error:
             return {_UNSENT: str(error)}
 
@@ -269,14 +270,12 @@ def _eager(hint: Any) -> Any:
     return hint
 
 
-def _write(codec: Codec, value: Any, is_exact: bool, is_shared: bool) -> Any:
+def _write(codec: Codec, value: Any, is_exact: bool, is_shared: bool, is_result: bool) -> Any:
     if not is_exact:
         return codec.write_plain(value)
     parts: list[Any] = []
     data = codec.write(value, parts, with_secrets=True)
-    if is_shared:
-        parts += _own_json.parts_for(codec, value, data, parts)
-    return _tagged.pack(data, parts)
+    return _own_json.pack(codec, value, data, parts, is_result) if is_shared else _tagged.pack(data, parts)
 
 
 def _unpack(message: Any) -> tuple[Any, Sequence[Any]]:

@@ -21,7 +21,7 @@ from typing import Any, Literal, NamedTuple
 import pydantic
 import pydantic_core
 
-from . import _frames, _libraries, _schema, _tagged
+from . import _frames, _libraries, _schema, _sets, _tagged, _written
 from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same, matches
 from ._errors import BadValue
@@ -349,24 +349,30 @@ class Codec:
         if type(value) in self._simple and is_plain(value):
             return value
         try:
-            return self.encode_plain(value)[1]
+            return self.encode_plain(value)
         except Refused as refused:
             raise self._bad(refused) from None
 
-    def encode_plain(self, value: Any) -> tuple[Any, Any]:
-        """Is like write_plain, but raises Refused. It first returns the value whose order the JSON has."""
+    def encode_plain(self, value: Any) -> Any:
+        """Is like write_plain, but raises Refused."""
         written = self._write(value, [], for_plain=True)  # It checks that value fits its annotation.
         if type(value) is bytes:
-            return value, value
+            return value
         value = written.arrived  # It has the types that the schema announces, such as 1 for True.
         data = self._dump_or_keep(value, "python", round_trip=False)
         is_special = bool(written.parts) or _schema.has_special(data, self._declared, written.form.is_explicit)
         # In its mode for JSON, pydantic follows a type's own serializer, but it knows neither base64 nor numpy.
         if not is_special:
-            return value, self._dump(value, "json")
+            return self._with_sorted_sets(value, data, self._dump(value, "json"))
         if self._classes.has_json_serializer:  # It may hide something, so it must not be skipped.
-            return value, self._write_own_json(value)
-        return value, _schema.flatten(self._dump(value, "python"), self._declared)
+            return self._write_own_json(value)
+        return _schema.flatten(self._dump(value, "python"), self._declared)
+
+    def _with_sorted_sets(self, value: Any, dumped: Any, plain: Any) -> Any:
+        """A serializer of the user may have chosen an order. dumped has a list then, unless that is only for JSON."""
+        if self._classes.has_json_serializer:
+            return plain
+        return _sets.sort(self._classes, dumped if self._classes.has_serializer else value, plain)
 
     def _write_own_json(self, value: Any) -> Any:
         """Returns what the user's serializer for JSON writes, if that can be read back as value."""
@@ -398,6 +404,32 @@ class Codec:
         except Refused as error:
             refused = _without_secrets(error, reviver.secrets)
         raise self._bad(refused)
+
+    def read_answer(self, data: Any, dropped: set[str]) -> Any:
+        """Is like read_plain, for what write_plain has returned."""
+        if not self._may_differ:
+            return self.read_plain(data, dropped)
+
+        def make(kind: type, fields: dict[str, Any]) -> Any:
+            codec = self._codec_of(kind, kind)
+            return codec._make_dataclass(codec._revived(fields, dropped))
+
+        restorer = _written.Restorer(self.core_schema(), make)
+        try:
+            restored = restorer.restore([data], self.core_schema())[0]
+            if restorer.has_changed:  # A strict annotation would take that neither as JSON nor as objects.
+                return self._validate(self._revived(restored, dropped))
+        except Refused as refused:
+            raise self._bad(refused) from None
+        return self.read_plain(data, dropped)
+
+    @functools.cached_property
+    def _may_differ(self) -> bool:
+        return not self._simple and _written.may_differ(self.core_schema())
+
+    def _revived(self, data: Any, dropped: set[str]) -> Any:
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, False, False)
+        return reviver.revive(data, self._schema["prefixItems"][0])
 
     def takes_base64(self) -> bool:
         """Reports whether read_plain makes bytes of a text."""
