@@ -30,6 +30,9 @@ func (packageDoor) HistoryRefusal(why string) []byte {
 	return must.Get(encoder.Marshal(historyAnswer{Runs: RunList{Doubt: why, IsRefused: true}}))
 }
 
+// HistorySubject returns where nodes send a [work.HistoryQuestion].
+func (packageDoor) HistorySubject(realm string) string { return newSubjects(realm).history() }
+
 // ExplainRefusal is like HistoryRefusal for the request to explain an id.
 func (packageDoor) ExplainRefusal(why string) []byte {
 	return must.Get(encoder.Marshal(explainAnswer{Failure: why, IsUncertain: true}))

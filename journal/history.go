@@ -240,7 +240,10 @@ func (n *Node) askAndRetry(ctx context.Context, subject string, question, answer
 
 // askHistory asks a registrar that keeps a history. The error matches ErrNoHistory if there is none.
 func (n *Node) askHistory(ctx context.Context, q historyQuestion) (a historyAnswer, err error) {
-	if err = n.askAndRetry(ctx, n.subjects.history(), q, &a); isUnserved(err) {
+	switch err = n.askAndRetry(ctx, n.subjects.history(), q, &a); {
+	case err == nil:
+		n.hasMetHistory.Store(true)
+	case isUnserved(err):
 		err = ErrNoHistory
 	}
 	return a, err
@@ -280,11 +283,16 @@ func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 }
 
 // FindRecord asks a registrar for the record of the run with that id. The caller decides who may read it. The error
-// matches [fault.ErrNotFound] if the history has none, and [ErrNoHistory] if no registrar keeps one.
+// matches [fault.ErrNotFound] if the history has none, and [ErrNoHistory] if no registrar keeps one. If one has answered
+// before, it matches [fault.ErrUnreachable] instead of that.
 func (n *Node) FindRecord(ctx context.Context, id identity.UUID) (RunRecord, error) {
 	a, err := n.askHistory(ctx, historyQuestion{Record: id})
-	if err == nil {
+	switch {
+	case err == nil:
 		err = a.checkRecord()
+	// A broker also runs while its registrar starts, stops or is down.
+	case errors.Is(err, ErrNoHistory) && n.hasMetHistory.Load():
+		err = fmt.Errorf("%w: no registrar answers now", fault.ErrUnreachable)
 	}
 	if err != nil {
 		return RunRecord{}, fmt.Errorf("ask a registrar for the record of run %v: %w", id, err)

@@ -71,6 +71,8 @@ type Node struct {
 	transfers lag.Meter
 	listing   listing
 
+	hasMetHistory atomic.Bool // A registrar that keeps a history has answered a question.
+
 	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
 	isPrivate atomic.Pointer[func(identity.ActorID) bool] // Whether an actor keeps its jobs out of the history.
 	callers   func(actor string) *calls.Counts            // It may be nil.

@@ -127,7 +127,7 @@ func (r AfterReader) members(ctx context.Context) (ids []identity.UUID, err erro
 		if a.IsTree || a.IsBatch {
 			ids, err = r.search(ctx, a)
 		} else {
-			ids, err = r.Client.membersOf(ctx, a.ID)
+			ids, err = r.history().membersOf(ctx, a.ID)
 		}
 		if err == nil {
 			r.Cache.put(key, ids)
@@ -279,6 +279,13 @@ func (r AfterReader) results(ctx context.Context, ids []identity.UUID, yield fun
 	return nil
 }
 
+// history returns the client that reads records. Only registrars with a history let a run wait, so if none answers, that
+// is an outage, and says nothing about a record.
+func (r AfterReader) history() Client {
+	r.Client.needsHistory = true
+	return r.Client
+}
+
 // records reads the records of ids at once.
 func (r AfterReader) records(ctx context.Context, ids []identity.UUID) ([]journal.RunRecord, error) {
 	records := make([]journal.RunRecord, len(ids))
@@ -298,14 +305,14 @@ func (r AfterReader) records(ctx context.Context, ids []identity.UUID) ([]journa
 // takes its place, so that a chain can be retried step by step.
 func (r AfterReader) record(ctx context.Context, id identity.UUID) (record journal.RunRecord, err error) {
 	for range maxRetryHops {
-		record, err = r.Client.Record(ctx, journal.Run{ID: id})
+		record, err = r.history().Record(ctx, journal.Run{ID: id})
 		if !journal.IsOwnedBy(record.Run.By, r.Client.Me) {
 			return journal.RunRecord{Run: journal.Run{ID: id}}, err
 		}
 		if !r.Awaited.IsRetry || record.Run.State == journal.RunOK {
 			break
 		}
-		if id, err = r.Client.RetryOf(ctx, record.Run); id == (identity.UUID{}) {
+		if id, err = r.history().RetryOf(ctx, record.Run); id == (identity.UUID{}) {
 			break
 		}
 	}

@@ -48,6 +48,8 @@ type Client struct {
 	Endpoint string
 
 	watch *cancelWatch // Nil outside of Stop.
+	// needsHistory says that the registrars are known to keep a history, even if none serves it now.
+	needsHistory bool
 }
 
 // Starter returns a [Starter] with the node and the owner of c.

@@ -35,7 +35,7 @@ func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run)
 		return record, nil
 	case ctx.Err() != nil:
 		return record, context.Cause(ctx)
-	case errors.Is(err, journal.ErrNoHistory), errors.Is(err, cluster.ErrNotFound):
+	case errors.Is(err, journal.ErrNoHistory) && !c.needsHistory, errors.Is(err, cluster.ErrNotFound):
 		return journal.RunRecord{Run: run, Partial: true}, nil
 	}
 	// Any other failure keeps its text, and counts as an unreachable history.

@@ -3,6 +3,7 @@ package daemon
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
@@ -60,6 +61,23 @@ func (r *registrar) startHistory() (err error) {
 		return err
 	}
 	return r.history.Serve(r.journal)
+}
+
+// stallTimeout is how long the embedded NATS server may take to confirm the subscription of stallHistoryQuestions.
+const stallTimeout = time.Second
+
+// stallHistoryQuestions keeps the embedded NATS server from telling nodes that nobody serves a history, until stop is
+// called. Nodes of release 0.6.0 would conclude that the record of a run is missing. Without any answer, they ask again,
+// and another registrar may answer first.
+func (r *registrar) stallHistoryQuestions(ctx context.Context) (stop func(), err error) {
+	if r.broker == nil { // An external one runs for longer than any subscription.
+		return func() {}, nil
+	}
+	stop, err = r.bus.Subscribe(journal.Internal(door.Key{}).HistorySubject(r.cfg.Realm), "", func(string, string, []byte) {})
+	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
+	defer cancel()
+	_ = r.bus.Flush(ctx) // If it fails, the subscription only begins later.
+	return stop, err
 }
 
 // nodes returns whether each node in the registry may be alive, and why some may be missing. A node that is merely

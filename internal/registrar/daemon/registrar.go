@@ -104,42 +104,43 @@ const maxQueued = 4096
 // registrar holds the parts, in the order in which they start. Parts that have not started are
 // nil.
 type registrar struct {
-	cfg         Config
-	keys        *credentials    // nil without keys
-	state       discovery.Store // nil without a state directory
-	stateLock   io.Closer
-	tenure      *statedir.Tenure // stateLock, unless the directory is a default one
-	record      *lease.Record    // of the last voter that has stopped in that directory; nil if unknown
-	stopLocator func()
-	listener    net.Listener
-	broker      *broker.Broker
-	bus         *standbyBus // carries only registry traffic
-	ring        *discovery.Ring
-	ringID      identity.UUID
-	discovery   *discovery.Registrar
-	started     time.Time // of discovery; unlike the time in its status, this one is monotonic
-	voter       *lease.Server
-	staying     *staying.Server // nil without Config.Server
-	mesh        mesh
-	stopMesh    func() // stops mesh.run
-	fitness     *fitnessMonitor
-	node        *sharedNode
-	http        *httpapi.Server
-	data        *guardedBus // For events and requests, so that the registry never waits for them.
-	journal     *journal.Collector
-	history     *history.History
-	storeMeter  *httpapi.StoreMeter
-	outcomes    *outcomes.Meter
-	machines    *machines.Tracker // nil without Config.Server
-	clocks      *clocks.Monitor
-	oldNodes    oldNodes
-	nodeCount   atomic.Int64 // size of the registry, as of the last round of fitness
-	hasMet      atomic.Bool  // whether another registrar has been alive since the start
-	stopService func()       // stops the NATS API on data
-	stopBatches func()       // stops the answers about batches
-	served      chan error   // receives the result of the HTTP server, once for each port
-	failed      chan error   // receives why the registrar cannot go on, at most once
-	wg          sync.WaitGroup
+	cfg          Config
+	keys         *credentials    // nil without keys
+	state        discovery.Store // nil without a state directory
+	stateLock    io.Closer
+	tenure       *statedir.Tenure // stateLock, unless the directory is a default one
+	record       *lease.Record    // of the last voter that has stopped in that directory; nil if unknown
+	stopLocator  func()
+	listener     net.Listener
+	broker       *broker.Broker
+	bus          *standbyBus // carries only registry traffic
+	ring         *discovery.Ring
+	ringID       identity.UUID
+	discovery    *discovery.Registrar
+	started      time.Time // of discovery; unlike the time in its status, this one is monotonic
+	voter        *lease.Server
+	staying      *staying.Server // nil without Config.Server
+	mesh         mesh
+	stopMesh     func() // stops mesh.run
+	fitness      *fitnessMonitor
+	node         *sharedNode
+	http         *httpapi.Server
+	data         *guardedBus // For events and requests, so that the registry never waits for them.
+	journal      *journal.Collector
+	history      *history.History
+	storeMeter   *httpapi.StoreMeter
+	outcomes     *outcomes.Meter
+	machines     *machines.Tracker // nil without Config.Server
+	clocks       *clocks.Monitor
+	oldNodes     oldNodes
+	nodeCount    atomic.Int64 // size of the registry, as of the last round of fitness
+	hasMet       atomic.Bool  // whether another registrar has been alive since the start
+	stopService  func()       // stops the NATS API on data
+	stopStalling func()       // ends the stallHistoryQuestions of the start
+	stopBatches  func()       // stops the answers about batches
+	served       chan error   // receives the result of the HTTP server, once for each port
+	failed       chan error   // receives why the registrar cannot go on, at most once
+	wg           sync.WaitGroup
 
 	hasDefaultDir    bool
 	beganIdle        atomic.Bool      // whether a default directory had no waiting runs at the start
@@ -173,15 +174,8 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if r.listener, err = web.Listen(r.cfg.HTTP); err != nil {
 		return &ListenError{PortHTTP, r.cfg.HTTP, err}
 	}
-	url := r.cfg.NATS
-	// Without an external NATS server, run an embedded one.
-	if url == "" {
-		if r.broker, err = r.startBroker(ctx); err != nil {
-			return err
-		}
-		url = withLoopbackHost(r.broker.URL())
-	}
-	if r.bus, err = r.dial(ctx, url, "registrar "+r.cfg.Name, maxQueued); err != nil {
+	url, err := r.startBus(ctx)
+	if err != nil {
 		return err
 	}
 	if err := r.startDiscovery(ctx); err != nil {
@@ -201,12 +195,28 @@ func (r *registrar) start(ctx context.Context) (err error) {
 	if err := r.startService(ctx, url); err != nil {
 		return err
 	}
+	r.stopStalling()
 	// Link the embedded NATS server to those of the other registrars.
 	r.startMesh()
 	if err := r.startFitness(); err != nil {
 		return err
 	}
 	return r.startAPIs(ctx, url)
+}
+
+// startBus opens r.bus, and returns the URL of its NATS server. Without an external one, it runs an embedded one.
+func (r *registrar) startBus(ctx context.Context) (url string, err error) {
+	if url = r.cfg.NATS; url == "" {
+		if r.broker, err = r.startBroker(ctx); err != nil {
+			return "", err
+		}
+		url = withLoopbackHost(r.broker.URL())
+	}
+	if r.bus, err = r.dial(ctx, url, "registrar "+r.cfg.Name, maxQueued); err != nil {
+		return "", err
+	}
+	r.stopStalling, err = r.stallHistoryQuestions(ctx)
+	return url, err
 }
 
 // startAPIs starts what answers clients, over HTTP and over the NATS at url. The other parts must be running.

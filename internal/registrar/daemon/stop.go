@@ -33,7 +33,7 @@ func (r *registrar) parts() (parts []part) {
 		parts = append(parts, part{"node of the dashboard", func(context.Context) error { r.node.close(); return nil }})
 	}
 	if r.data != nil {
-		parts = append(parts, part{"nats service", func(context.Context) error { return r.closeService() }})
+		parts = append(parts, part{"nats service", r.closeService})
 	}
 	if r.staying != nil {
 		parts = append(parts, part{"notices of nodes that stop", func(context.Context) error { r.staying.Close(); return nil }})
@@ -66,7 +66,8 @@ func (r *registrar) parts() (parts []part) {
 }
 
 // closeService ends the API over NATS, the collection of events, and the history. Parts that never started are nil.
-func (r *registrar) closeService() error {
+func (r *registrar) closeService(ctx context.Context) error {
+	_, _ = r.stallHistoryQuestions(ctx) // It lasts until r.bus closes. The stop must go on without it, too.
 	// r.data is the NATS connection of these parts. Its guard checks incoming requests, and closes after it.
 	if r.data.guard != nil {
 		defer r.data.guard.Close()
