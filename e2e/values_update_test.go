@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -103,27 +104,38 @@ func TestLongValues_thatEarlierReleasesHaveStoredAreReadRightly(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			rows := readValueRows(t)
 			old, today := prepareValuesAt(t, rows, commit, commands(t)), prepareValues(t, rows, "today", "..", bin)
-			c := newValuesCluster(t, old)
-			s, drain := c.startSenders(old), c.startActors(old)
-			trips := tripsWhere(tripsOf(rows), func(t trip) bool {
-				return t.way != "call" && (old.hasGo || languageOf(t.sender) != "go" && languageOf(t.actor) != "go")
-			})
-			// Steps have read results since the release that has brought Go.
-			before := travelAll(tripsWhere(trips, func(t trip) bool { return old.hasGo || t.way != "step" }), s.travel)
-			results := tripsWhere(trips, func(t trip) bool { return t.part == "result" && t.way != "schedule" })
-			ended := travelAll(results, s.storeResult)
-			drain()
-			waiting := travelAll(withoutRejected(trips, before), s.store)
-			s.stop()
-
-			c.replaceServer(today)
-			c.startActors(today)
-			j := updateJudge{c.startSenders(today), before}
-			for phase, stored := range map[string]map[trip]arrival{"results": ended, "waiting runs and schedules": waiting} {
-				finish := func(t trip) arrival { return j.finish(t, stored[t]) }
-				j.check(phase, travelAll(slices.Collect(maps.Keys(stored)), finish), j.wasStoredRightly)
+			perCluster := len(rows)
+			if !old.hasGo { // That release keeps 256 schedules of an owner, and a value needs up to 20.
+				perCluster = 12
+			}
+			for some := range slices.Chunk(rows, perCluster) {
+				t.Run("from "+some[0].name, func(t *testing.T) { checkStoredValues(t, some, old, today) })
 			}
 		})
+	}
+}
+
+// checkStoredValues has a cluster of the release old store the values of rows, updates it, and reads them.
+func checkStoredValues(t *testing.T, rows []*valueRow, old, today *valuesRelease) {
+	c := newValuesCluster(t, old)
+	s, drain := c.startSenders(old), c.startActors(old)
+	trips := tripsWhere(tripsOf(rows), func(t trip) bool {
+		return t.way != "call" && (old.hasGo || languageOf(t.sender) != "go" && languageOf(t.actor) != "go")
+	})
+	// Steps have read results since the release that has brought Go.
+	before := travelAll(tripsWhere(trips, func(t trip) bool { return old.hasGo || t.way != "step" }), s.travel)
+	results := tripsWhere(trips, func(t trip) bool { return t.part == "result" && t.way != "schedule" })
+	ended := travelAll(results, s.storeResult)
+	drain()
+	waiting := travelAll(withoutRejected(trips, before), s.store)
+	s.stop()
+
+	c.replaceServer(today)
+	c.startActors(today)
+	j := updateJudge{c.startSenders(today), before}
+	for phase, stored := range map[string]map[trip]arrival{"results": ended, "waiting runs and schedules": waiting} {
+		finish := func(t trip) arrival { return j.finish(t, stored[t]) }
+		j.check(phase, travelAll(slices.Collect(maps.Keys(stored)), finish), j.wasStoredRightly)
 	}
 }
 
@@ -149,6 +161,7 @@ func TestLongValues_stayRightInARollingDeploy(t *testing.T) {
 	trips = withoutRejected(trips, before)
 
 	atServer := oldSenders.travelDuring(chains, func() { c.replaceServer(today) })
+	oldSenders.repeatIfMissed(atServer)
 	newSenders := c.startSenders(today)
 	j := updateJudge{newSenders, before}
 	j.check("chains while the server is replaced", atServer, j.wasRight)
@@ -157,6 +170,19 @@ func TestLongValues_stayRightInARollingDeploy(t *testing.T) {
 	j.check("chains of new senders, mixed workers", travelAll(chains, newSenders.travel), j.wasRight)
 	j.check("chains while old workers drain", oldSenders.travelDuring(chains, drainOld), j.wasRight)
 	j.check("old senders, new workers", travelAll(trips, oldSenders.travel), j.wasRight)
+}
+
+// missedRun is the error of a step on a node of release 0.6.0 that asks a server of that release just as it stops.
+var missedRun = regexp.MustCompile(`has waited for: run \S+ is missing`)
+
+// repeatIfMissed makes the trips again that have ended with missedRun, which no later release can prevent.
+func (s *senders) repeatIfMissed(arrivals map[trip]arrival) {
+	for t, got := range arrivals {
+		if got.isError && missedRun.MatchString(got.text) {
+			s.Logf("%s: %v has met the stop of the earlier server, and is repeated", t.row.name, t)
+			arrivals[t] = s.travel(t)
+		}
+	}
 }
 
 // travelDuring makes the trips in a random order, and a change after the first tenth of them.
