@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
@@ -50,7 +51,11 @@ type nodeBackend struct {
 
 // serve carries out the request of another node.
 func (n nodeBackend) serve(ctx context.Context, r runapi.Request) (runapi.Answer, error) {
-	r.HasDuration = work.ReceivedFormat(ctx) == tagged.FormatGoDurations
+	format := work.ReceivedFormat(ctx)
+	r.HasDuration, r.IsEarlier = format == tagged.FormatGoDurations, format == ""
+	if !r.IsBytes {
+		r.Arg = gojson.Reveal(r.Arg)
+	}
 	a := n.Try(ctx, r)
 	a.IsDraining = n.engine.IsDraining()
 	if a.Failure != nil && n.engine.IsClosed() { // The caller is not closed, and can ask another node.
@@ -141,7 +146,10 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 // askAt sends r to the backend at p. A canceled call waits for its end, which a frozen node never confirms. A request
 // about runs must return at its deadline, so a goroutine of the node does that wait. ctx must end when the node closes.
 func (n nodeBackend) askAt(ctx context.Context, p *Portal, r runapi.Request) (runapi.Answer, error) {
-	ctx, r.HasDuration = withDurations(ctx, r.HasDuration), false
+	ctx, r.HasDuration = work.WithFormat(ctx, tagged.GoFormat(r.HasDuration)), false
+	if !r.IsBytes {
+		r.Arg = gojson.Hide(r.Arg)
+	}
 	if _, hasDeadline := ctx.Deadline(); r.Op == runapi.Call || !hasDeadline {
 		return askBackend.Call(ctx, p, r)
 	}

@@ -127,7 +127,8 @@ function afterOf(call, signal) {
 async function readAfter(call, part, signal) {
   if (call.after_problem) throw new Error(`read the results of earlier work: ${call.after_problem}`);
   if (!call.after_url) throw new Error("the node does not offer the results of earlier work: upgrade the node");
-  const options = { agent: false, signal, headers: { Authorization: `Bearer ${call.after_token}` } };
+  const headers = { "Authorization": `Bearer ${call.after_token}`, "X-Tandem-Reads": "plain" };
+  const options = { agent: false, signal, headers };
   const http = builtin("node:http") ?? require("node:http");
   const request = http.get(`${call.after_url}?part=${part}`, options);
   const closed = new Promise((resolve) => request.on("close", resolve));

@@ -23,7 +23,7 @@ func (r *reply) result(in *runInput, end *job.End) (*answer, error) {
 			return &answer{body: data, kind: web.Bytes}, nil
 		}
 	}
-	text, err := end.JSON()
+	text, err := r.resultOf(end)
 	if r.isRaw && in.wantsBytes() && string(text.OrNull()) == string(value.Null) {
 		return &answer{kind: web.Bytes}, err
 	}
@@ -32,7 +32,7 @@ func (r *reply) result(in *runInput, end *job.End) (*answer, error) {
 
 // bytesAnswer returns the result as bytes if the client wants that and the result is bytes or base64 text.
 // Otherwise it returns JSON, even if the client does not accept that, because the work is done.
-func bytesAnswer(in *runInput, end *job.End) (*answer, error) {
+func (r *reply) bytesAnswer(in *runInput, end *job.End) (*answer, error) {
 	wantsBytes := in.wantsBytes()
 	if data, ok := end.Result.SentBytes(); ok && wantsBytes {
 		return &answer{body: data, kind: web.Bytes}, nil
@@ -44,7 +44,7 @@ func bytesAnswer(in *runInput, end *job.End) (*answer, error) {
 			return &answer{body: data, kind: web.Bytes}, nil
 		}
 	}
-	text, err := end.JSON()
+	text, err := r.resultOf(end)
 	if wantsBytes {
 		if data, ok := text.FromBase64(); ok {
 			return &answer{body: data, kind: web.Bytes}, nil

@@ -146,8 +146,8 @@ func (c *call) encodeResult(end *job.End) (*answer, error) {
 	case c.kind == job.Task, to.kind == web.Frames:
 		return to.result(in, end)
 	case in.Type == web.Bytes, to.kind == "" && in.wantsBytes():
-		return bytesAnswer(in, end)
+		return to.bytesAnswer(in, end)
 	}
-	text, err := end.JSON()
+	text, err := to.resultOf(end)
 	return &answer{body: text}, err
 }

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"mime"
 	"net/http"
-	"strings"
 	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -75,9 +76,10 @@ func readsTags(h http.Header) bool {
 	return h.Get(api.HeaderReads) == tagged.FormatTags || isEarlierPython(h)
 }
 
-// isEarlierGo reports whether a request is from a command or from package client of a release up to 0.6.
-func isEarlierGo(h http.Header) bool {
-	return h.Get(api.HeaderReads) == "" && h.Get(web.HeaderPart) != "" && strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/")
+// isEarlierClient reports whether a request is from a command or a client of a release up to 0.6, or is made for a node of one.
+func isEarlierClient(h http.Header) bool {
+	reads := h.Get(api.HeaderReads)
+	return reads == api.ReadsEarlier || reads == "" && h.Get(web.HeaderPart) != ""
 }
 
 // answers converts the result and the messages of one run for one reader.
@@ -86,9 +88,10 @@ type answers struct {
 	wantsTags bool
 	format    func() (string, error) // It may ask a registrar.
 
-	// takesAnyForm gives an answer without plain JSON as it is stored. An earlier release cannot say that it only waits for
-	// the end of the run, and would take an error for a failure of that.
-	takesAnyForm bool
+	// isEarlier says that the reader is of a release up to 0.6. It gets a whole float of Go without its fraction, and an
+	// answer without plain JSON as it is stored. It cannot say that it only waits for the end of the run, and would take an
+	// error for a failure of that.
+	isEarlier bool
 }
 
 // newAnswers returns the answers of run for the reader of ctx.
@@ -100,7 +103,7 @@ func newAnswers(ctx context.Context, n *cluster.Node, run journal.Run, wantsTags
 // answersFor returns the answers of run for the client of a request with the headers h.
 func answersFor(ctx context.Context, h http.Header, n *cluster.Node, run journal.Run) *answers {
 	a := newAnswers(ctx, n, run, readsTags(h))
-	a.takesAnyForm = isEarlierGo(h)
+	a.isEarlier = isEarlierClient(h)
 	return a
 }
 
@@ -118,6 +121,11 @@ func (a *answers) formatOf(text []byte) (string, error) {
 
 // convert returns one answer as the reader wants it. If it has no such form, the error is a problem.
 func (a *answers) convert(text []byte) ([]byte, error) {
+	if a.isEarlier {
+		text = gojson.AsBefore(text)
+	} else {
+		text = gojson.Reveal(text)
+	}
 	if a.wantsTags {
 		return text, nil
 	}
@@ -129,7 +137,7 @@ func (a *answers) convert(text []byte) ([]byte, error) {
 		return text, nil
 	}
 	plain, err := tagged.Plain(text)
-	if err != nil && a.takesAnyForm {
+	if err != nil && a.isEarlier {
 		return text, nil
 	}
 	if err != nil {
@@ -138,6 +146,15 @@ func (a *answers) convert(text []byte) ([]byte, error) {
 			WithHint("read it through the function in Python, or let the function return what JSON has")
 	}
 	return plain, nil
+}
+
+// resultOf returns the result of a call as JSON, for the client of r.
+func (r *reply) resultOf(end *job.End) (value.JSON, error) {
+	if !r.isEarlier {
+		return end.JSON()
+	}
+	text, err := end.StoredJSON()
+	return gojson.AsBefore(text), err
 }
 
 // describeFor is [api.Describe] for the client of a request with the headers h. A result without plain JSON must not

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -37,9 +38,10 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, format s
 	}
 	all := queue.RequestHashes{sum("", body)}
 	if tagged.IsFromGo(format) && !isBinary(in.Type) {
-		// Up to 0.6.0, Go has written 10.0 as 10. Its processes compare only the first hash.
-		if earlier := meaning.TrimFloats(body); len(earlier) < len(body) {
-			all = slices.Insert(all, 0, sum("", earlier))
+		// Up to 0.6.0, Go has written 10.0 as 10. Its processes compare only the first hash. Its gateways hash what
+		// a later client has sent.
+		if sent := gojson.Hide(body); len(sent) < len(body) {
+			all = queue.RequestHashes{sum("", gojson.AsBefore(sent)), sum("", sent)}
 		}
 	}
 	if in.Fresh && in.Key == "" { // The client has made up the id, and repeats only these very bytes.

@@ -75,6 +75,7 @@ func TestRepeat_theFirstHashIsThatOfEarlierReleases(t *testing.T) {
 	if got := in.hashes("alice", nil, []byte(body), "plain"); got[0] != asSent {
 		t.Errorf("the hashes are %x, want %x first", got, asSent)
 	}
+	asSent = sha256.Sum256([]byte(request + "{\"b\":10\t, \"a\":\"1.0\"}")) // Go hides the fraction.
 	if got := in.hashes("alice", nil, []byte(body), "go"); got[0] != asEarlierGo || got[1] != asSent {
 		t.Errorf("the hashes for Go are %x, want %x and %x first", got, asEarlierGo, asSent)
 	}

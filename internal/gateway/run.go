@@ -15,6 +15,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -43,7 +45,7 @@ func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput)
 	j := s.j
 	in.acceptLogs()
 	to := g.newReply(w, in.Accept)
-	to.j = j
+	to.j, to.isEarlier = j, isEarlierClient(r.Header)
 	if in.EarlyID {
 		to.idDelay = earlyHeartbeat
 	}
@@ -234,8 +236,12 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		}
 		return request, err
 	}
+	format := formatOf(r.Header, b.Data, in.Type == web.Bytes)
+	if tagged.IsFromGo(format) && !isBinary(in.Type) {
+		b.Data = gojson.Reveal(b.Data)
+	}
 	if in.Key != "" || in.mode.Run != (identity.UUID{}) {
-		request = in.hashes(keyOwner(r.Context()), r.URL.Query(), b.Data, formatOf(r.Header, b.Data, in.Type == web.Bytes))
+		request = in.hashes(keyOwner(r.Context()), r.URL.Query(), b.Data, format)
 	}
 	switch in.Type {
 	case web.Bytes: // Bytes are passed on as they are.

@@ -12,6 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
@@ -178,3 +180,19 @@ func Line(v []byte) []byte {
 
 // IsEmpty reports whether the JSON value v is what an endpoint sends when it has nothing to say.
 func IsEmpty(v []byte) bool { return len(v) == 0 || string(v) == value.Null || string(v) == "{}" }
+
+// SentArg returns the argument of s for another process, which may be of an earlier release; see [gojson.Hide].
+func (s *Spec) SentArg() []byte {
+	if tagged.IsFromGo(s.Format) {
+		return gojson.Hide(s.Arg)
+	}
+	return s.Arg
+}
+
+// Receive gives s the format that has arrived with it, and undoes [Spec.SentArg].
+func (s *Spec) Receive(format string) {
+	s.Format = format
+	if tagged.IsFromGo(format) {
+		s.Arg = gojson.Reveal(s.Arg)
+	}
+}

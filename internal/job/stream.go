@@ -104,12 +104,12 @@ func (s *Stream) CopyJSON(ctx context.Context, write func(v value.JSON, isFirst 
 
 // JSON converts a value of the task.
 func (s *Stream) JSON(v value.Undecoded) (value.JSON, error) {
-	return toJSON(v, "message", s.Spec.Endpoint)
+	return toJSON(v.JSON, "message", s.Spec.Endpoint)
 }
 
-// toJSON converts a value from endpoint to JSON. what is "message" or "result", for the error.
-func toJSON(v value.Undecoded, what, endpoint string) (value.JSON, error) {
-	text, err := v.JSON()
+// toJSON lets convert return a value from endpoint as JSON. what is "message" or "result", for the error.
+func toJSON(convert func() (value.JSON, error), what, endpoint string) (value.JSON, error) {
+	text, err := convert()
 	if err != nil {
 		return nil, &cluster.BadMessage{What: what, Endpoint: endpoint, Want: "bytes or JSON", Why: err.Error()}
 	}

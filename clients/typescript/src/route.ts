@@ -175,6 +175,8 @@ export class Route implements Server {
     const init = { ...request, upload };
     // With it, the bare address of a server leads to its gateway. A browser would have to ask before it sends that.
     if (!isBrowser) init.headers.set("X-Tandem-Part", "gateway");
+    // With the first header alone, this would be a client of release 0.6.
+    if (!isBrowser && !init.headers.has("X-Tandem-Reads")) init.headers.set("X-Tandem-Reads", "plain");
     if (this.saved?.ca) return fetchTrusting(this.saved, url, init, onSent);
     const usual = (): Promise<Response> => fetch(url, {
       ...request,

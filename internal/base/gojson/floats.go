@@ -20,6 +20,12 @@ const fraction = ".0"
 // Marshal is like [json.Marshal], but writes a whole float with a fraction. It is the counterpart of [Unmarshal], which
 // puts each number into an interface as a float64. So such a float may have arrived as an integer, and gets no fraction.
 func Marshal(v any) ([]byte, error) {
+	text, err := MarshalHidden(v)
+	return Reveal(text), err
+}
+
+// MarshalHidden is like [Marshal], but hides those fractions; see [Hide].
+func MarshalHidden(v any) ([]byte, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return nil, explain(err, v)
@@ -41,8 +47,8 @@ func isInteger(text []byte) bool {
 	return isNumber && !bytes.ContainsAny(text, ".eE")
 }
 
-// MarkFloats returns text, which package json has written for v, with a fraction after each whole float. The output of
-// a marshaler stays as it is.
+// MarkFloats returns text, which package json has written for v, with a hidden fraction after each whole float; see
+// [Hide]. The output of a marshaler stays as it is.
 func MarkFloats(text []byte, v any) []byte { return markFloats(text, v, true) }
 
 func markFloats(text []byte, v any, inInterfaces bool) []byte {
@@ -92,7 +98,7 @@ func (m *marker) value(v reflect.Value) {
 		}
 	case isInteger(m.Value()) && v.CanFloat():
 		end := len(m.text) - len(m.Rest)
-		m.marked = append(append(m.marked, m.text[m.copied:end]...), fraction...)
+		m.marked = append(append(m.marked, m.text[m.copied:end]...), hiddenFraction...)
 		m.copied = end
 	}
 }

@@ -45,7 +45,7 @@ func TestMarkFloats_leavesNoFloatAsAnInteger(t *testing.T) {
 		`[10,{"a":1},10]`:                                           []any{json.Number("10"), json.RawMessage(`{ "a": 1 }`), big.NewInt(10)},
 	} {
 		text, err := json.Marshal(v)
-		if got := MarkFloats(text, v); string(got) != want {
+		if got := Reveal(MarkFloats(text, v)); string(got) != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}
 	}

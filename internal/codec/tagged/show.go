@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 )
 
 const (
@@ -68,7 +70,7 @@ type View func(text []byte) []byte
 func NewView(usesFormat func() bool) View {
 	usesFormat = sync.OnceValue(usesFormat)
 	return func(text []byte) []byte {
-		if !DependsOnFormat(text) || !usesFormat() {
+		if text = gojson.Reveal(text); !DependsOnFormat(text) || !usesFormat() {
 			return text
 		}
 		if shown := Show(text); json.Valid(shown) {

@@ -117,6 +117,9 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 // header returns the user, the format that it reads, the type, the key and the trace of the request.
 func (t *try) header(ctx context.Context) http.Header {
 	h := http.Header{web.HeaderFor: {t.User}, api.HeaderReads: {tagged.FormatPlain}}
+	if t.IsEarlier {
+		h.Set(api.HeaderReads, api.ReadsEarlier)
+	}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
 	if h["Traceparent"] != nil && h["Tracestate"] == nil {
 		h["Tracestate"] = nil // That of the process belongs to another trace.
@@ -163,6 +166,9 @@ func (t *try) isFor(by, actor, endpoint string) bool {
 // spec returns the work of the request, without its options.
 func (t *try) spec() job.Spec {
 	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, Format: tagged.GoFormat(t.HasDuration), NoInput: true}
+	if t.IsBytes { // They are no JSON, whatever they look like.
+		spec.Format = tagged.FormatPlain
+	}
 	if c := t.Command; c != nil {
 		spec.Program = &job.ExecArgs{Args: c.Args, Dir: string(c.Dir), Env: make(map[string]string)}
 		for name, text := range c.Env {

@@ -136,9 +136,10 @@ func (r *request) addOrder(spec *job.Spec) {
 func (c *Client) work(actor string, spec job.Spec) request {
 	r := request{
 		method: http.MethodPost, path: "/v1/actors/" + segment(actor) + "/" + segment(spec.Endpoint),
-		query: url.Values{}, header: http.Header{"Content-Type": {ContentType(web.JSON, spec.Format)}}, body: bodyOf(&spec),
+		query: url.Values{}, header: http.Header{"Content-Type": {ContentType(web.JSON, spec.Format)}}, body: spec.SentArg(),
 	}
 	if spec.Program != nil {
+		r.body = bodyOf(&spec)
 		r.path = "/v1/exec/" + segment(actor)
 		r.query = url.Values{"endpoint": {spec.Endpoint}}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
@@ -255,7 +256,7 @@ func (r *result) replay(ctx context.Context, client runs.Attacher, end runs.End)
 			return nil
 		},
 	})
-	r.value = end.Result
+	r.value = gojson.Reveal(end.Result)
 	r.exit = end.Exit
 	r.source = end.Run.Actor
 	switch {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
@@ -45,11 +46,15 @@ func decode(sent value.Undecoded) (v payload, err error) {
 // formatOf returns the format of sent, the argument of the endpoint that runs in ctx. Whoever passes on an argument
 // names its format. Go code names none for CBOR without a duration, so that most calls between actors carry none.
 func formatOf(ctx context.Context, sent value.Undecoded) string {
-	format := work.ReceivedFormat(ctx)
-	if format == "" && sent.IsCBOR() {
+	switch format := work.ReceivedFormat(ctx); {
+	case format != "":
+		return format
+	case sent.IsCBOR():
 		return tagged.FormatGo
+	case sent.IsBytes() && !sent.IsPacked():
+		return tagged.FormatPlain
 	}
-	return format
+	return ""
 }
 
 // asJSON returns v as JSON, with bytes in base64. It fails if the JSON is longer than limit.
@@ -145,6 +150,9 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	text, err := value.TakeJSON(f.Value)
 	if err != nil {
 		return payload{}, &worker.BadFrame{Why: err.Error()}
+	}
+	if tagged.IsFromGo(f.Format) {
+		text = gojson.Hide(text)
 	}
 	return payload{JSON: text}, nil
 }

@@ -113,7 +113,7 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 // the request again without them, and only an exact repeat then finds the run.
 func (s Starter) askManager(ctx context.Context, manager *cluster.Portal, request StartRequest, call func(context.Context, StartRequest) error) error {
 	me, _ := cluster.Self(ctx)
-	ctx = work.WithFormat(ctx, request.Spec.Format)
+	ctx, request.Spec.Arg = work.WithFormat(ctx, request.Spec.Format), request.Spec.SentArg()
 	// Each call needs an id of its own, because me.UUID is that of the run.
 	err := call(s.Node.As(ctx, me.Name, identity.New()), request)
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)

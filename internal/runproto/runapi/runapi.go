@@ -98,6 +98,9 @@ type Request struct {
 	// the format of the call.
 	HasDuration bool `cbor:",omitempty"`
 
+	// IsEarlier says that the request is from a node of a release up to 0.6, which gets results as that release wrote them.
+	IsEarlier bool `cbor:"-"`
+
 	// These are for ReadAfter.
 	Awaited *attempt.Awaited `cbor:",omitempty"`
 	Part    string           `cbor:",omitempty"`

@@ -1,0 +1,22 @@
+package gojson
+
+import "testing"
+
+func TestHide_changesOnlyTheFractionsOfWholeFloats(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		`10.0`:                         `10`,
+		`{"a":-0.0,"b":[1.0,2,3.0]}`:   `{"a":-0,"b":[1,2,3]}`,
+		`[1.05,1.0e3,1.00,1.5e-1]`:     `[1.05,1.0e3,1.00,1.5e-1]`,
+		`["\",1.0,","\\",1.0,"[1.0]"]`: `["\",1.0,","\\",1,"[1.0]"]`,
+	} {
+		hidden := Hide([]byte(text))
+		if before, revealed := string(AsBefore(hidden)), string(Reveal(hidden)); before != want || revealed != text {
+			t.Errorf("%s becomes %s and %s, want %s and itself", text, before, revealed, want)
+		}
+	}
+	const spaced = "[\t1.5\t,1e-3\t,true\t,1\t\n]"
+	if got := string(Reveal([]byte(spaced))); got != spaced {
+		t.Errorf("%q is revealed as %q", spaced, got)
+	}
+}
