@@ -49,6 +49,8 @@ worker.serve(label, note, noted)`
 		{map[string]any{"wait": 3000}, tagged.FormatGo},
 		{struct{ Wait time.Duration }{3000}, tagged.FormatGoDurations},
 		{map[string]any{"wait": []any{time.Second}}, tagged.FormatGoDurations},
+		{map[string]any{"wait": time.Second, "seconds": 3000}, "go-durations~.wait"},
+		{map[string][]any{"A, b": {3000, []time.Duration{1}}}, "go-durations~.A%2C%20b.1.*"},
 		{omitting{Wait: 3000}, tagged.FormatGo},
 		{omitting{Wait: time.Second}, tagged.FormatGoDurations},
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,8 +52,8 @@ type nodeBackend struct {
 
 // serve carries out the request of another node.
 func (n nodeBackend) serve(ctx context.Context, r runapi.Request) (runapi.Answer, error) {
-	format := work.ReceivedFormat(ctx)
-	r.HasDuration, r.IsEarlier = format == tagged.FormatGoDurations, format == ""
+	r.Format = work.ReceivedFormat(ctx)
+	r.IsEarlier = r.Format == ""
 	if !r.IsBytes {
 		r.Arg = gojson.Reveal(r.Arg)
 	}
@@ -146,7 +147,7 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 // askAt sends r to the backend at p. A canceled call waits for its end, which a frozen node never confirms. A request
 // about runs must return at its deadline, so a goroutine of the node does that wait. ctx must end when the node closes.
 func (n nodeBackend) askAt(ctx context.Context, p *Portal, r runapi.Request) (runapi.Answer, error) {
-	ctx, r.HasDuration = work.WithFormat(ctx, tagged.GoFormat(r.HasDuration)), false
+	ctx = work.WithFormat(ctx, cmp.Or(r.Format, tagged.FormatGo))
 	if !r.IsBytes {
 		r.Arg = gojson.Hide(r.Arg)
 	}

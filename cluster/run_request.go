@@ -11,7 +11,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
@@ -137,10 +136,11 @@ func (r *runRequest) withArg(pointer any) *runRequest {
 		r.Arg = []byte(value.Null)
 		return r
 	}
-	payload, err := value.EncodeJSON(reflect.ValueOf(pointer).Elem().Interface())
+	arg := reflect.ValueOf(pointer).Elem().Interface()
+	payload, err := value.EncodeJSON(arg)
 	if err == nil {
 		r.Arg, err = value.DecodeJSON(payload, nil)
-		r.HasDuration = gojson.HasDuration(pointer)
+		r.Format = value.FormatOf(arg)
 	}
 	if err != nil && r.err == nil {
 		r.err = badMessage(pointer, argument, r.Endpoint, err)

@@ -184,9 +184,9 @@
 // with end comes instead, the argument has broken off. The worker drops it, and sends nothing.
 //
 // A call may have the members format and plain. Only the apps of the Python package need them.
-// format is "plain", "go" if null in the argument may be an empty collection, "go-durations" if its
-// durations are also nanoseconds, or "tandem-values" if the argument has their tags and the caller
-// reads those. Nodes up to release 0.6 name no format.
+// format is "plain", "go" if null in the argument may be an empty collection, a text that begins
+// with "go-" if it also has durations in nanoseconds, or "tandem-values" if the argument has their tags
+// and the caller reads those. Nodes up to release 0.6 name no format.
 // With plain, the argument begins like their packed values, but is none.
 //
 // A result or a message may have the format "go". Readers of releases up to 0.6 then get its

@@ -12,6 +12,7 @@ import pydantic
 import pytest
 
 from tandem import BadRequest, BadValue, RemoteError
+from tandem._durations import durations_of
 from tandem._errors import from_problem
 from tandem._signature import Signature
 from tandem._values import Codec
@@ -81,7 +82,7 @@ class InSeconds(pydantic.BaseModel, ser_json_timedelta="float"):
     ],
 )
 def test_a_value_of_go_keeps_its_meaning(annotation: Any, data: Any, want: Any) -> None:
-    got = Codec("x", annotation).read_plain(data, is_from_go=True, has_durations=True)
+    got = Codec("x", annotation).read_plain(data, is_from_go=True, durations=durations_of("go-durations"))
     assert (got, type(got)) == (want, type(want))
 
 
@@ -97,7 +98,7 @@ def test_a_value_of_go_keeps_its_meaning(annotation: Any, data: Any, want: Any) 
 )
 def test_a_value_of_go_that_does_not_fit_is_refused(annotation: Any, data: Any, text: str) -> None:
     with pytest.raises(BadValue, match=text):
-        Codec("x", annotation).read_plain(data, is_from_go=True, has_durations=True)
+        Codec("x", annotation).read_plain(data, is_from_go=True, durations=durations_of("go-durations"))
 
 
 def test_an_integer_is_in_seconds_unless_the_argument_has_a_duration() -> None:
@@ -106,6 +107,24 @@ def test_an_integer_is_in_seconds_unless_the_argument_has_a_duration() -> None:
     for format, span in ("go", timedelta(seconds=3000)), ("go-durations", timedelta(microseconds=3)):
         _, given, _ = Signature(wait).read_arguments({"plan": {"wait": 3000, "ids": None}, "spans": [3000]}, format)
         assert given == {"plan": Plan(span, []), "spans": [span]}
+
+
+def test_only_the_integers_at_the_places_of_durations_are_nanoseconds() -> None:
+    def wait(
+        pause: timedelta, plans: list[Plan], spans: list[timedelta], by: dict[str, dict[timedelta, timedelta]]
+    ) -> None: ...
+
+    short, long = timedelta(microseconds=3), timedelta(seconds=3000)
+    sent = {
+        "pause": 3000,
+        "plans": [{"wait": 3000, "ids": None}],
+        "spans": [3000, 3000],
+        "by": {"a.é *~": {"3000": 3000}},
+    }
+    _, given, _ = Signature(wait).read_arguments(sent, "go-durations~.plans.*.wait~.spans.1~.by.a%2E%C3%A9%20%2A%7E.!")
+    assert given == {"pause": long, "plans": [Plan(short, [])], "spans": [long, short], "by": {"a.é *~": {short: long}}}
+    with pytest.raises(BadValue, match=r"pause may be seconds or a time\.Duration.*float64"):
+        Signature(wait).read_arguments(sent, "go-mixed")
 
 
 def test_other_senders_have_seconds_and_no_nil() -> None:

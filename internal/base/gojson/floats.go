@@ -124,24 +124,28 @@ func hasMarshaler(v reflect.Value) bool {
 func elementsByName(v reflect.Value) map[string]reflect.Value {
 	elements := make(map[string]reflect.Value, v.Len())
 	for key, element := range v.Seq2() {
-		elements[nameOf(key)] = element
+		name, _ := NameOf(key) // Package json has written it.
+		elements[name] = element
 	}
 	return elements
 }
 
-func nameOf(key reflect.Value) string {
-	if key.Kind() == reflect.String {
-		return key.String()
+// NameOf returns the name that package json writes for the key of a map. ok is false if it takes no such key.
+func NameOf(key reflect.Value) (name string, ok bool) {
+	if key.Kind() == reflect.String || !key.IsValid() {
+		return key.String(), key.IsValid()
 	}
 	own, isOwn := reflect.TypeAssert[encoding.TextMarshaler](key)
 	switch {
 	case key.Kind() == reflect.Pointer && key.IsNil():
-		return ""
+		return "", true
 	case isOwn:
-		name, _ := own.MarshalText() // It has succeeded for package json.
-		return string(name)
+		text, err := own.MarshalText()
+		return string(text), err == nil
 	case key.CanInt():
-		return strconv.FormatInt(key.Int(), 10)
+		return strconv.FormatInt(key.Int(), 10), true
+	case key.CanUint():
+		return strconv.FormatUint(key.Uint(), 10), true
 	}
-	return strconv.FormatUint(key.Uint(), 10)
+	return "", false
 }

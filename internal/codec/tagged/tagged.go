@@ -24,20 +24,15 @@ const (
 	FormatGo    = "go"            // The same, but the argument is from Go, so null may be an empty collection.
 	FormatTags  = "tandem-values" // JSON with tags, which may be packed.
 
-	// FormatGoDurations is FormatGo for an argument with a time.Duration, so an integer for a duration is in nanoseconds.
-	// Without it, Python reads seconds, which programs for earlier releases send. Only the sender can tell.
+	// FormatGoDurations is FormatGo for an argument whose integers are all a time.Duration, and so in nanoseconds.
+	// Without it, Python reads seconds, which programs for earlier releases send. Only the sender can tell; see [DurationsAt].
 	FormatGoDurations = "go-durations"
 )
 
 // IsFromGo reports whether format is that of an argument from Go.
-func IsFromGo(format string) bool { return format == FormatGo || format == FormatGoDurations }
-
-// GoFormat returns the format of an argument from Go.
-func GoFormat(hasDuration bool) string {
-	if hasDuration {
-		return FormatGoDurations
-	}
-	return FormatGo
+func IsFromGo(format string) bool {
+	hasDurations := format == FormatGoDurations || format == formatGoMixed || hasPlaces(format)
+	return format == FormatGo || hasDurations
 }
 
 const (

@@ -3,7 +3,6 @@ package value
 import (
 	"bytes"
 	"cmp"
-	"encoding"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -125,7 +124,7 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 // check examines v without its parts. isDone reports that the parts need no scan.
 func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
 	if p.writes&textual != 0 {
-		if v.CanAddr() || p.typ.Implements(reflect.TypeFor[json.Marshaler]()) || p.typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+		if writesItself(v, p) {
 			return true, nil
 		}
 		if p.isOpaque { // encoding/json calls no method that needs a pointer, and would write {}.

@@ -3,6 +3,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -165,7 +166,7 @@ func (t *try) isFor(by, actor, endpoint string) bool {
 
 // spec returns the work of the request, without its options.
 func (t *try) spec() job.Spec {
-	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, Format: tagged.GoFormat(t.HasDuration), NoInput: true}
+	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, Format: cmp.Or(t.Format, tagged.FormatGo), NoInput: true}
 	if t.IsBytes { // They are no JSON, whatever they look like.
 		spec.Format = tagged.FormatPlain
 	}

@@ -94,9 +94,9 @@ type Request struct {
 	IsChain bool   `cbor:",omitempty"` // A cancel covers the chain of Run.
 	States  string `cbor:",omitempty"` // List selects by these, which commas separate, and by Options.Label.
 
-	// HasDuration says that Arg has a time.Duration. Nodes of release 0.6 refuse the field, so between nodes it travels as
-	// the format of the call.
-	HasDuration bool `cbor:",omitempty"`
+	// Format is that of Arg, or empty for the usual one of Go; see package tagged. Nodes of release 0.6 refuse unknown fields,
+	// so between nodes it travels with the call.
+	Format string `cbor:"-"`
 
 	// IsEarlier says that the request is from a node of a release up to 0.6, which gets results as that release wrote them.
 	IsEarlier bool `cbor:"-"`

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 
 import pydantic
 
+from ._durations import NO_DURATIONS, Durations
 from ._tagged import Reader
 
 T = TypeVar("T")
@@ -34,7 +35,7 @@ class InnerCodec(Protocol):
     def core_schema(self) -> Any: ...
     def write_plain(self, value: Any) -> Any: ...
     def read_plain(
-        self, data: Any, dropped: set[str] | None = None, is_from_go: bool = False, has_durations: bool = False
+        self, data: Any, dropped: set[str] | None = None, is_from_go: bool = False, durations: Durations = NO_DURATIONS
     ) -> Any: ...
     def _make(self, reader: Reader, name: str, content: Any) -> Any: ...
     def _read(self, reader: Reader, data: Any) -> Any: ...

@@ -17,6 +17,7 @@ from pydantic_core import core_schema, to_jsonable_python
 from . import _frames, _libraries, _sets
 from ._classes import SECRETS, Declared, ignores_extra, is_users, keys_of, sees_input
 from ._compare import UNKNOWN
+from ._durations import Durations
 from ._errors import BadValue
 from ._marks import COLLECTIONS, SETS
 from ._tagged import (
@@ -185,8 +186,7 @@ def _of_library(name: str, value: Any) -> Any:
 class Reviver:
     """Puts bytes, arrays and declared objects into JSON where its schema has them. pydantic knows none of them.
 
-    With is_from_go, null for a collection or bytes is an empty one. has_durations says that the argument from Go has a
-    time.Duration. Only then is an integer for a timedelta in nanoseconds, and not in seconds.
+    With is_from_go, null for a collection or bytes is an empty one.
     """
 
     def __init__(
@@ -195,20 +195,22 @@ class Reviver:
         declared: Mapping[type, Declared],
         dropped: set[str] | None,
         is_from_go: bool,
-        has_durations: bool,
     ) -> None:
         self._definitions, self._declared = whole.get("$defs", {}), declared
         self._dropped = dropped  # As in Reader.
-        self._is_from_go, self._has_durations = is_from_go, has_durations
+        self._is_from_go = is_from_go
         self.has_changed = False
         self.has_nanoseconds = False  # Whether a time has digits that a datetime drops.
         self.excused: list[Any] = []  # The integers and nulls of Go that stand for another type.
         self.secrets: list[Any] = []
 
-    def revive(self, data: Any, schema: Any, is_open: bool = False) -> Any:
-        """With is_open, something other than a field may want a key: a validator, or another member of a union."""
+    def revive(self, data: Any, schema: Any, durations: Durations, is_open: bool = False) -> Any:
+        """An integer for a timedelta is in nanoseconds at the places of durations, and otherwise in seconds.
+
+        With is_open, something other than a field may want a key: a validator, or another member of a union.
+        """
         is_rounded = type(data) is int and _is_rounded(data)
-        is_of_go = self._is_from_go if data is None else self._has_durations and type(data) is int
+        is_of_go = self._is_from_go if data is None else type(data) is int and durations.is_here()
         if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._declared or is_of_go or is_rounded):
             return data
         schema = resolved(schema, self._definitions)
@@ -216,9 +218,9 @@ class Reviver:
         if schema.get("writeOnly"):
             self.secrets.append(data)
         if name := schema.get("x-declared"):
-            return self._own(name, data)
+            return self._own(name, data, durations)
         if is_of_go:
-            data = self._of_go(data, schema)
+            data = self._of_go(data, schema, durations)
             if isinstance(data, (timedelta, bytes)):
                 return data
         if is_rounded and not is_open and schema.get("x-form") == "float":
@@ -229,9 +231,9 @@ class Reviver:
             is_open |= len(fitting) > 1 and not all("x-keys" in c and "x-open" not in c for c in fitting)
             if self._is_from_go and len(fitting) > 1 and isinstance(data, (list, dict)):
                 choices = [choice for choice in fitting if _may_be(data, choice, self._definitions)] or choices
-            return self.revive(data, {**_choose(data, choices), "anyOf": None}, is_open)
+            return self.revive(data, {**_choose(data, choices), "anyOf": None}, durations, is_open)
         if isinstance(data, dict):
-            return self._object(data, schema, is_open)
+            return self._object(data, schema, durations, is_open)
         if isinstance(data, str) and schema.get("contentEncoding") == "base64" and "format" not in schema:
             self.has_changed = True
             return _decoded(data)
@@ -242,9 +244,9 @@ class Reviver:
         if schema.get("format") == "ndarray":
             self.has_changed = True
             return _array(data)
-        return [at(i, self.revive, item, _item(schema, i), is_open) for i, item in enumerate(data)]
+        return [at(i, self.revive, item, _item(schema, i), durations.below(i), is_open) for i, item in enumerate(data)]
 
-    def _of_go(self, data: int | None, schema: dict[str, Any]) -> Any:
+    def _of_go(self, data: int | None, schema: dict[str, Any], durations: Durations) -> Any:
         """Returns what an integer or a nil of Go stands for. It stays as it is if schema has its type."""
         if schema.get("type") in ("integer", "null"):
             return data
@@ -252,19 +254,19 @@ class Reviver:
         if any(_takes_as_it_is(data, choice) for choice in choices):
             return data
         for choice in choices:
-            if (meant := _empty(choice) if data is None else _duration(data, choice)) is not None:
+            if (meant := _empty(choice) if data is None else _duration(data, choice, durations)) is not None:
                 self.has_changed = True
                 self.excused.append(data)
                 return meant
         return data
 
-    def _key(self, key: str, schema: dict[str, Any]) -> Any:
+    def _key(self, key: str, schema: dict[str, Any], durations: Durations) -> Any:
         """Go writes a duration that is a key as the text of its nanoseconds."""
         if resolved(schema, self._definitions).get("x-form") == "timedelta" and _INTEGER.fullmatch(key):
-            return at(key, self._of_go, int(key), schema)
+            return at(key, self._of_go, int(key), schema, durations)
         return key
 
-    def _object(self, data: dict[str, Any], schema: dict[str, Any], is_open: bool) -> Any:
+    def _object(self, data: dict[str, Any], schema: dict[str, Any], durations: Durations, is_open: bool) -> Any:
         """Revives the members of an object. A key that its record lacks is refused or, in a result, noted."""
         known, others = schema.get("properties", {}), schema.get("additionalProperties")
         is_closed = "x-keys" in schema and others is None and not is_open
@@ -272,17 +274,20 @@ class Reviver:
             if self._dropped is None:
                 raise Refused(UNKNOWN, step(min(unknown)))
             self._dropped.update(schema.get("title", "") + step(key) for key in unknown)
-        revived = {key: at(key, self.revive, item, known.get(key, others), is_open) for key, item in data.items()}
-        if self._has_durations and "propertyNames" in schema:
-            return {self._key(key, schema["propertyNames"]): item for key, item in revived.items()}
+        revived = {
+            key: at(key, self.revive, item, known.get(key, others), durations.below(key), is_open)
+            for key, item in data.items()
+        }
+        if "propertyNames" in schema and durations.of_keys().is_here():
+            return {self._key(key, schema["propertyNames"], durations): item for key, item in revived.items()}
         return revived
 
-    def _own(self, name: str, data: Any) -> Any:
+    def _own(self, name: str, data: Any, durations: Durations) -> Any:
         """Returns an object of the declared class with that name."""
         own = next(own for own in self._declared.values() if own.name == name)
         self.has_changed = True
         try:
-            content = own.codec().read_plain(data, self._dropped, self._is_from_go, self._has_durations)
+            content = own.codec().read_plain(data, self._dropped, self._is_from_go, durations)
             return attempt(f"cannot be read as {name}", own.read, content)
         except BadValue as error:
             raise Refused(f"cannot be read: {error}") from None
@@ -338,10 +343,15 @@ def _empty(schema: dict[str, Any]) -> Any:
     return {"dict": {}, "bytes": b""}.get(schema.get("x-form", ""))
 
 
-def _duration(nanoseconds: int, schema: dict[str, Any]) -> timedelta | None:
+def _duration(nanoseconds: int, schema: dict[str, Any], durations: Durations) -> timedelta | None:
     """Returns None unless schema is that of a timedelta."""
     if schema.get("x-form") != "timedelta":
         return None
+    if durations.is_unknown and nanoseconds:
+        raise Refused(
+            "may be seconds or a time.Duration, because the argument has durations at too many places: "
+            "send seconds as a float64, or declare the durations with their type and not as any"
+        )
     if not -(1 << 63) <= nanoseconds < 1 << 63:
         raise Refused("is too large for a time.Duration: send seconds as a float64")
     if nanoseconds % 1000:

@@ -18,10 +18,11 @@ from typing_extensions import NotRequired, TypedDict
 
 from . import _earlier, _own_json, _schema, _tagged
 from ._classes import UNIONS, Declared
+from ._durations import durations_of, is_from_go
 from ._earlier import EXACT
 from ._errors import BadValue
 from ._values import CONFIG, Codec, warn_of
-from ._wire import FROM_GO, GO_DURATIONS, TAGS
+from ._wire import TAGS
 
 _UNSENT = "tandem.unsent"  # The only member of a generator's result if that cannot be sent. It says why.
 
@@ -143,7 +144,7 @@ class Signature:
         data, parts = _unpack(message) if format == TAGS else (message, ())
         if isinstance(data, (bytes, memoryview)) and self._parameters:  # The body of the request is the first argument.
             data, parts = {next(iter(self._parameters)): {"$bytes": 0}}, [data]
-        if data is None and format in (FROM_GO, GO_DURATIONS) and self._needs_bytes():  # A nil []byte of a run.
+        if data is None and is_from_go(format) and self._needs_bytes():  # A nil []byte of a run.
             data = ""
         if isinstance(data, str) and self._parameters:
             data = self._stored_bytes(data)
@@ -161,12 +162,12 @@ class Signature:
     def read_values(
         self, data: dict[str, Any], parts: Sequence[Any], format: str
     ) -> tuple[Sequence[Any], dict[str, Any], bool]:
-        is_exact, is_from_go, has_durations = format == TAGS, format in (FROM_GO, GO_DURATIONS), format == GO_DURATIONS
+        is_exact, durations = format == TAGS, durations_of(format)
         if is_exact or parts:
             given = {name: self._codecs[name].read(value, parts) for name, value in data.items()}
         else:
             given = {
-                name: self._codecs[name].read_plain(value, None, is_from_go, has_durations)
+                name: self._codecs[name].read_plain(value, None, is_from_go(format), durations.below(name))
                 for name, value in data.items()
             }
         if self._is_ordinary:

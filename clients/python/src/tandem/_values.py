@@ -24,6 +24,7 @@ import pydantic_core
 from . import _frames, _libraries, _schema, _sets, _tagged, _written
 from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
 from ._compare import Comparison, is_same, matches
+from ._durations import NO_DURATIONS, Durations
 from ._errors import BadValue
 from ._marks import COLLECTIONS, Marker
 from ._plan import UNUSUAL, Plan
@@ -385,14 +386,14 @@ class Codec:
             raise Refused('has what JSON lacks beside a serializer for JSON: give that when_used="always"') from None
 
     def read_plain(
-        self, data: Any, dropped: set[str] | None = None, is_from_go: bool = False, has_durations: bool = False
+        self, data: Any, dropped: set[str] | None = None, is_from_go: bool = False, durations: Durations = NO_DURATIONS
     ) -> Any:
-        """Is like read, for plain JSON. is_from_go and has_durations are as in Reviver."""
+        """Is like read, for plain JSON. is_from_go and durations are as in Reviver."""
         if type(data) in self._simple and is_plain(data):
             return data
-        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go, has_durations)
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go)
         try:
-            revived = reviver.revive(data, self._schema["prefixItems"][0])
+            revived = reviver.revive(data, self._schema["prefixItems"][0], durations)
             if reviver.has_nanoseconds:  # A refusal would stop each program that sends Go's time.Now().
                 _warn_once(f"{self._name} has a time with nanoseconds, which a datetime drops: send whole microseconds")
             if not self._classes.is_strict:
@@ -428,8 +429,8 @@ class Codec:
         return not self._simple and _written.may_differ(self.core_schema())
 
     def _revived(self, data: Any, dropped: set[str]) -> Any:
-        reviver = _schema.Reviver(self._schema, self._declared, dropped, False, False)
-        return reviver.revive(data, self._schema["prefixItems"][0])
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, False)
+        return reviver.revive(data, self._schema["prefixItems"][0], NO_DURATIONS)
 
     def takes_base64(self) -> bool:
         """Reports whether read_plain makes bytes of a text."""

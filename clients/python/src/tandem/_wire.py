@@ -29,7 +29,7 @@ FRAMES = "application/vnd.tandem.frames"
 MAGIC = b"\x89TANDEM\x00\x01"
 MAGIC_TEXT = base64.b64encode(MAGIC).decode()  # As a run keeps it. Nine bytes have the same base64 whatever follows.
 # The formats of a job, which hold for its argument and its answers. See Go's package tagged.
-PLAIN, FROM_GO, GO_DURATIONS, TAGS = "plain", "go", "go-durations", "tandem-values"
+PLAIN, FROM_GO, GO_DURATIONS, GO_MIXED, TAGS = "plain", "go", "go-durations", "go-mixed", "tandem-values"
 READS = "X-Tandem-Reads"  # This header names the format that a client wants for the answers of runs.
 _TAGGED = f"; format={TAGS}"  # Earlier gateways ignore a parameter, but would take another type for JSON.
 _LIKE_PACKED = MAGIC, f'"{MAGIC_TEXT}'.encode()
