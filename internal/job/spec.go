@@ -189,6 +189,15 @@ func (s *Spec) SentArg() []byte {
 	return s.Arg
 }
 
+// argForActor is like [Spec.SentArg] for an argument that is JSON. That of a schedule has the white space of its user,
+// in which the actor must find no hidden fraction.
+func (s *Spec) argForActor() []byte {
+	if tagged.IsFromGo(s.Format) {
+		return s.SentArg()
+	}
+	return gojson.AsBefore(s.Arg)
+}
+
 // Receive gives s the format that has arrived with it, and undoes [Spec.SentArg].
 func (s *Spec) Receive(format string) {
 	s.Format = format
