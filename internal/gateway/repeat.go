@@ -39,9 +39,9 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, format s
 	all := queue.RequestHashes{sum("", body)}
 	if tagged.IsFromGo(format) && !isBinary(in.Type) {
 		// Up to 0.6.0, Go has written 10.0 as 10. Its processes compare only the first hash. Its gateways hash what
-		// a later client has sent.
+		// a later client has sent. A marshaler has always written its own fractions.
 		if sent := gojson.Hide(body); len(sent) < len(body) {
-			all = queue.RequestHashes{sum("", gojson.AsBefore(sent)), sum("", sent)}
+			all = queue.RequestHashes{sum("", gojson.AsBefore(sent)), sum("", sent), all[0]}
 		}
 	}
 	if in.Fresh && in.Key == "" { // The client has made up the id, and repeats only these very bytes.

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"crypto/sha256"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -74,6 +75,9 @@ func TestRepeat_theFirstHashIsThatOfEarlierReleases(t *testing.T) {
 	asSent, asEarlierGo := sha256.Sum256([]byte(request+body)), sha256.Sum256([]byte(request+`{"b":10, "a":"1.0"}`))
 	if got := in.hashes("alice", nil, []byte(body), "plain"); got[0] != asSent {
 		t.Errorf("the hashes are %x, want %x first", got, asSent)
+	}
+	if got := in.hashes("alice", nil, []byte(body), "go"); !slices.Contains(got, asSent) { // As from a json.RawMessage.
+		t.Errorf("the hashes for Go are %x, want %x among them", got, asSent)
 	}
 	asSent = sha256.Sum256([]byte(request + "{\"b\":10\t, \"a\":\"1.0\"}")) // Go hides the fraction.
 	if got := in.hashes("alice", nil, []byte(body), "go"); got[0] != asEarlierGo || got[1] != asSent {
