@@ -3,6 +3,7 @@ package tagged
 import (
 	"net/url"
 	"strings"
+	"unicode"
 )
 
 // A duration of Go is an integer in JSON, and a Python function reads other integers for a timedelta as seconds. So the
@@ -48,8 +49,12 @@ func DurationsAt(places []Place) string {
 	return format
 }
 
-// hasPlaces reports whether format may be a result of [DurationsAt]. It may be from any client, and travels in baggage.
+// hasPlaces reports whether format may be a result of [DurationsAt]. It may be from any client, and travels unquoted in
+// baggage and in content types.
 func hasPlaces(format string) bool {
-	isForeign := func(r rune) bool { return r <= ' ' || r > '~' || r == ',' }
+	isForeign := func(r rune) bool {
+		isAlphanumeric := r <= unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r))
+		return !isAlphanumeric && !strings.ContainsRune("-_%.*!"+beforePlace, r)
+	}
 	return strings.HasPrefix(format, FormatGoDurations+beforePlace) && len(format) <= maxFormat && !strings.ContainsFunc(format, isForeign)
 }

@@ -30,3 +30,18 @@ func FuzzShow_keepsJSONValid(f *testing.F) {
 		}
 	})
 }
+
+// Random bytes are no compressed data, so this test does the compression.
+func FuzzPlain_keepsJSONValidWithAnyOwnForm(f *testing.F) {
+	f.Add(`[1,{"b":2}]`, `{"patch":{"a":{"items":[["x"],{"b":[],"c":[3]}]}}}`)
+	f.Add(`[1]`, `{"patch":{"a":{"items":"[x]"}}}`)
+	f.Add(`{"$set":[[2],"a",{"b":1},1e400,{"$frozenset":[1,null]}]}`, `{"patch":null}`)
+	f.Add(`1`, `{"plain":[1]}`)
+	f.Fuzz(func(t *testing.T, value, own string) {
+		for _, text := range []string{`{"a":` + value + `,` + noted(own) + `}`, packedText(`{"a":`+value+`}`, own)} {
+			if got, err := Plain([]byte(text)); err == nil && json.Valid([]byte(text)) && !json.Valid(got) {
+				t.Errorf("%s with %s becomes %s", value, own, got)
+			}
+		}
+	})
+}

@@ -72,6 +72,9 @@ func patched(out, text, patch []byte, depth int) ([]byte, error) {
 		return nil, errDamaged
 	case bytes.HasPrefix(text, []byte("[")):
 		_, list := splitMember(item(patch, 0))
+		if !bytes.HasPrefix(list, []byte("[")) { // Pieces of a string would pass for JSON.
+			return nil, errDamaged
+		}
 		return patchedArray(out, text, slices.Collect(items(list)), depth+1)
 	case bytes.HasPrefix(text, []byte("{")):
 		return patchedObject(out, text, patch, depth+1)

@@ -83,3 +83,11 @@ func TestPlain_refusesWhatJSONLacks(t *testing.T) {
 		}
 	}
 }
+
+func TestPlain_inflatesNoMoreThanItsLimit(t *testing.T) {
+	t.Parallel()
+	text := `{"a":1,` + noted(`{"plain":"`+strings.Repeat("a", maxOwn)+`"}`) + `}`
+	if got, err := Plain([]byte(text)); err == nil {
+		t.Errorf("%d bytes become %d", len(text), len(got))
+	}
+}

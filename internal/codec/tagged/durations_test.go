@@ -1,0 +1,24 @@
+package tagged
+
+import (
+	"mime"
+	"testing"
+)
+
+func FuzzIsFromGo_takesOnlyWhatAContentTypeCanCarry(f *testing.F) {
+	for _, text := range []string{"", "wait", "a;b=c", `"`, "a,b", "a+b", "é \t~*!.%_-"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		own := DurationsAt([]Place{Place("").Below(text).Items().Keys()})
+		if !IsFromGo(own) {
+			t.Errorf("the format %q is not known", own)
+		}
+		for _, format := range []string{own, FormatGoDurations + beforePlace + text} {
+			_, got, err := mime.ParseMediaType("application/json; format=" + format)
+			if IsFromGo(format) && got["format"] != format {
+				t.Errorf("the format %q arrives as %q, %v", format, got["format"], err)
+			}
+		}
+	})
+}
