@@ -1,0 +1,57 @@
+package secret
+
+import (
+	"bytes"
+	"encoding/base32"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+)
+
+const one, other = "9f3c1a7be2d04856c1b7a90e3f5d2c48", "Zq4+Lr0xT7mKc2VbN9sHd1Ye6WgA/u3J"
+
+func TestParse_refusesWhatCanBeGuessed(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"hunter2", "correct horse battery staple", strings.Repeat("a", 64), strings.Repeat("tandem", 8), ",",
+		"abcdefghijklmnopqrstuvwxyz012345", "my-very-long-Secret-for-production", "$(openssl-rand-hex-32-goes-here)",
+		"abbaabababbbabaaabbbbaabaaaabbab", one + ",short",
+	} {
+		_, err := Parse(text)
+		if !errors.Is(err, ErrWeak) || len(text) > 1 && strings.Contains(err.Error(), text) {
+			t.Errorf("Parse(%q) fails with %v, want that it is weak, without its text", text, err)
+		}
+	}
+}
+
+func TestWeakness_acceptsRandomText(t *testing.T) {
+	t.Parallel()
+	random, data := rand.NewChaCha8([32]byte{}), make([]byte, 20)
+	for range 5000 {
+		_, _ = random.Read(data)
+		for _, text := range []string{hex.EncodeToString(data[:16]), base32.StdEncoding.EncodeToString(data)[:26], base64.StdEncoding.EncodeToString(data)} {
+			if why := weakness(text); why != "" {
+				t.Fatalf("%s %s", text, why)
+			}
+		}
+	}
+}
+
+func TestKey_dependsOnTheSecretAndThePurpose(t *testing.T) {
+	t.Parallel()
+	set, err := Parse(" " + one + ",\n" + other + "\r\n" + one)
+	if err != nil || len(set) != 3 {
+		t.Fatalf("got %d secrets and %v, want 3", len(set), err)
+	}
+	key := set[0].Key("a")
+	if !bytes.Equal(key, set[2].Key("a")) || bytes.Equal(key, set[1].Key("a")) || bytes.Equal(key, set[0].Key("b")) {
+		t.Error("keys must be equal exactly if their secrets and purposes are")
+	}
+	if shown := fmt.Sprintf("%v %+v %#v %x", set, set, set, set); strings.Contains(shown, one) || strings.Contains(shown, hex.EncodeToString(set[0].key())) {
+		t.Errorf("fmt shows the secret: %s", shown)
+	}
+}
