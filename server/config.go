@@ -40,6 +40,11 @@ type Config struct {
 	// start. Without them, that start makes a new cluster.
 	Join, Token string
 
+	// Secret makes this server one of equal copies, which all have the same Config and start in any order. They need
+	// neither Join nor Token. Make it with "openssl rand -hex 32". While it changes, it has the new secret, a comma, and
+	// the old one.
+	Secret string
+
 	// Database is the URL of a PostgreSQL database, for all servers and at each start. If empty, the store is in Dir.
 	Database string
 
@@ -67,6 +72,7 @@ type Config struct {
 //	TANDEM_ADVERTISE          Advertise
 //	TANDEM_JOIN               Join
 //	TANDEM_JOIN_TOKEN[_FILE]  Token
+//	TANDEM_SECRET[_FILE]      Secret
 //	TANDEM_DATABASE[_FILE]    Database
 //
 // Node gets its Name, Owner, Direct and limits as in [cluster.FromEnv]. These mean the same as for "tandem server":
@@ -82,16 +88,17 @@ func FromEnv() Config {
 	}
 	s, badLimits := nodeenv.Read()
 	token, badToken := nodeenv.Secret("TANDEM_JOIN_TOKEN")
+	shared, badSecret := nodeenv.Secret("TANDEM_SECRET")
 	database, badDatabase := nodeenv.Secret("TANDEM_DATABASE")
 	c := Config{
 		Dir: cmp.Or(getenv("TANDEM_STATE_DIR"), defaultDir), Listen: getenv("TANDEM_LISTEN"), Advertise: getenv("TANDEM_ADVERTISE"),
-		Join: getenv("TANDEM_JOIN"), Token: token, Database: database,
+		Join: getenv("TANDEM_JOIN"), Token: token, Secret: shared, Database: database,
 		Node: cluster.Config{
 			Name: s.Name, Owner: s.Owner, Direct: getenv("TANDEM_DIRECT"),
 			CancelGrace: s.CancelGrace, LinkTimeout: s.LinkTimeout, MaxTasks: s.MaxTasks, MaxMessage: s.MaxMessage,
 		},
 		dashboardURL: getenv("TANDEM_DASHBOARD_URL"), traceURL: getenv("TANDEM_TRACE_URL"),
-		err: errors.Join(badLimits, badToken, badDatabase),
+		err: errors.Join(badLimits, badToken, badSecret, badDatabase),
 	}
 	if s.Buffer > 0 {
 		c.Node.Buffer = cluster.Buffer{Size: s.Buffer, Overrun: cluster.OverrunAdapts}

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	nodeserver "github.com/tandem-actors/tandem/internal/node/server"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -120,6 +121,9 @@ func (c *Config) settings(p *ports) (cfg nodeserver.Config, err error) {
 	r.Actions = true // The buttons do only what the user's token may do through the API.
 	if c.Listen != "" {
 		cfg.DefaultName = fmt.Sprint(cmp.Or(enroll.HostName(), "server"), "-", p.API)
+	}
+	if cfg.Secret, err = secret.Parse(c.Secret); err != nil {
+		return cfg, fmt.Errorf("%w: Secret: %w; %s", cluster.ErrMisuse, err, secret.Hint)
 	}
 	r.Database, err = c.database()
 	return cfg, err

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
@@ -30,6 +31,8 @@ type Config struct {
 	HasOnePort bool
 	// Join is the address of another server, whose cluster this one joins with Token at its first start.
 	Join, Token string
+	// Secret makes the server one of equal copies, which need neither Join nor Token. It may be empty.
+	Secret secret.Set
 	// Forget has the names of servers that have stopped for good.
 	Forget []string
 	// TLSCert and TLSKey are the files of a certificate that the operator brings. Both may be empty.

@@ -92,6 +92,9 @@ type Config struct {
 	HistorySize int64
 	// Database keeps the history, the keys and the queue of all registrars. If nil, each has a file.
 	Database *postgres.Address
+	// IsStateless says that the registrar is one of equal copies that keep all their state in Database. It needs no
+	// majority of them. It needs Server and Database.
+	IsStateless bool
 	// QueueFor are names for which queued runs are accepted before any pool has had them.
 	QueueFor []string
 	// IsStateTemporary says that StateDir ends with the machine. The registrar then warns of queued runs as if it had
