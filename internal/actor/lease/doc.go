@@ -1,5 +1,6 @@
 // Package lease lets one node at a time hold a name, by leases from a majority of registrars. The registrars vote
-// alone and in memory: they store nothing while they run, and do not talk to each other about names.
+// alone and in memory: they store nothing while they run, and do not talk to each other about names. Copies that keep
+// their state in a database share one voter instead (rules 19 to 27).
 //
 // This is the plain majority vote that the PaxosLease paper (arXiv 1209.4187) begins with. Rivals can split the votes;
 // each then gives back what it got, and tries again after a random pause. The paper's two phases avoid that, but need
@@ -52,6 +53,30 @@
 //  18. Only a voter that was alone leaves a record, and that shortens the wait only of one that is alone. In a group,
 //     the wait also covers the promises of others: while the voter was down, the group may have changed.
 //
+// Copies that share a database:
+//
+//  19. The copies have one voter, with a fixed name. One copy at a time runs it: its host. To nodes it is the only voter,
+//     which restarts now and then. Rules 1 to 7 apply, and rules 8 to 18 do not.
+//  20. One row of the database names the host. A copy writes it only if it is as that copy has last seen it, and on the
+//     same run of the database server. Each write is durable, and changes the row's version. A host is one no more once
+//     it sees that the row names another, or that the server has restarted or failed over, which may have lost writes.
+//  21. A host renews the row, and answers only for 3 seconds from when it sent the last write that it knows to have
+//     succeeded. The time for which its machine was suspended counts, too. After a later renewal it goes on.
+//  22. A copy takes the row from a host only after it has seen the same version, on the same run of the server, for those
+//     3 seconds and a margin for the speed of clocks. So all earlier hosts are silent by then.
+//  23. Then the wait of rule 6 begins. The row says how long the promises of its host may last, and the wait is at least
+//     that long, because copies may differ in their longest lease.
+//  24. A host that stops, or gives way to the copy that dispatches, answers no more. Then it frees the row, and leaves its
+//     state there: the lessees with their names, last requests and remaining time, its highest number, and the rest of
+//     its own wait. The next host goes on from that at once. In place of too many names, it leaves a wait as in rule 16.
+//  25. That state holds only for the next host, which removes it as it takes the row. It holds only on the run of the
+//     server that has stored it, because a failover can bring back one that was used. Otherwise rules 22 and 23 apply.
+//     The transaction that makes the keys of a new cluster leaves an empty state.
+//  26. The row has a ceiling. A host grants no number above the one that it knows to be stored, and raises it in time. A
+//     host that finds no state grants only numbers above the ceiling, and above the database's clock, in case a failover
+//     has lost the ceiling. The clocks of the copies play no part.
+//  27. A host that hears a voter of another name grants no new name, and its wait begins again.
+//
 // Two terms of a name never overlap, and the later one has the higher number, if these conditions hold:
 //
 //   - Work ends within the margin after its term, and its process is not frozen meanwhile.
@@ -62,6 +87,17 @@
 //   - Servers that a minority has taken off the list have stopped.
 //   - A voter with a record does not start while promises last that the record cannot know: those of a voter with another
 //     directory, or from after a snapshot to which the file system has returned without a boot.
+//
+// For copies that share a database, the first two conditions remain, and these replace the others:
+//
+//   - One database server at a time accepts writes: after a failover, the old one confirms no more. A server loses no
+//     durable write without a restart.
+//   - No registrar of the cluster votes by the other rules. Rule 27 only limits the harm of that.
+//   - If a failover loses writes, the longest lease has not been raised in those.
+//   - If a failover loses writes, or the cluster had other voters before, the database's clock is at most 2 seconds behind
+//     the earlier clocks. Only the order of the numbers depends on this.
+//
+// While the database is down, nobody votes. So all terms end with their lease, and new ones begin when it is back.
 //
 // Nodes of earlier releases follow neither rules 9 and 10, nor the members of a group.
 //
