@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
@@ -24,7 +25,7 @@ import (
 // stopped, and never returns. service.HTTP, service.Go and service.Defer take the ctx of setup.
 //
 // Main prints the URL of the dashboard. At the first start of a new cluster, it also prints tokens for further copies,
-// for machines and for an administrator, unless the output goes to the journal of systemd.
+// for machines and for an administrator, unless cfg has a Secret, or the output goes to the journal of systemd.
 //
 // If cfg.Node.Join is set, Main embeds no server, and joins that cluster as service.Main does. So one image runs by itself
 // and under the Helm chart. It refuses to do so if Dir has the state of a server, whose runs would be left behind.
@@ -36,7 +37,7 @@ func Main(cfg Config, setup func(ctx context.Context, node *cluster.Node) error)
 func (c *Config) runMain(ctx context.Context, node runner.Config) error {
 	if c.Node.Join == "" {
 		s := new(Server)
-		return program.Explain(s.run(ctx, *c, node, func() error { return s.printBanner(ctx, os.Stdout, c.Dir) }))
+		return program.Explain(s.run(ctx, *c, node, func() error { return s.printBanner(ctx, os.Stdout, c) }))
 	}
 	if c.err != nil {
 		return c.err
@@ -52,18 +53,20 @@ func (c *Config) runMain(ctx context.Context, node runner.Config) error {
 }
 
 // printBanner says where the server listens, and how others get in.
-func (s *Server) printBanner(ctx context.Context, w io.Writer, dir string) error {
+func (s *Server) printBanner(ctx context.Context, w io.Writer, c *Config) error {
 	ledger, err := s.state.Ledger()
 	if err != nil {
 		return err
 	}
-	dir = usererr.Quote(dir)
+	dir := usererr.Quote(c.Dir)
 	text := fmt.Sprintf("Tandem server %s, with its keys and history in %s.\n\n  dashboard  %s\n\n", s.self.Name, dir, s.URL())
 	if len(ledger.Others(s.self.Name)) == 1 {
 		text += "The cluster has two servers, and needs both until a third has joined.\n\n"
 	}
 	tokens := fmt.Sprintf("For tokens, run tandem token server, join or login with --state-dir %s\n\n", dir)
-	if len(ledger.Tokens) == 0 && !logging.IsJournal(w) {
+	if strings.TrimSpace(c.Secret) != "" {
+		tokens = fmt.Sprintf("To log in, with the secret in $TANDEM_SECRET:\n\n  tandem login %s\n\n", usererr.Quote(s.URL()))
+	} else if len(ledger.Tokens) == 0 && !logging.IsJournal(w) {
 		if tokens, err = s.firstTokens(context.WithoutCancel(ctx)); err != nil { // A signal must not leave some unprinted.
 			return err
 		}

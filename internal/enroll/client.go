@@ -49,9 +49,10 @@ type Client struct {
 	// Applicant goes with a request of Enroll.
 	Applicant Applicant
 
-	mayLeave bool           // See [webcore.HeaderFailover].
-	isGuess  bool           // The user has not named the port of Addr, so any other service may have it.
-	roots    *x509.CertPool // Tests replace the system's authorities.
+	isUnverified bool           // It accepts any server, so it must send no token.
+	mayLeave     bool           // See [webcore.HeaderFailover].
+	isGuess      bool           // The user has not named the port of Addr, so any other service may have it.
+	roots        *x509.CertPool // Tests replace the system's authorities.
 }
 
 // Info asks the server about its cluster. The server's own entry has the host of c.Addr.

@@ -37,6 +37,8 @@
 //	E18 Machines may work only for the owners in the file owners, and servers agree on
 //	    its latest edit. A new cluster allows all but logins, and an upgrade changes nothing.
 //	E19 A name that a token has had counts as a login's for good, on all servers.
+//	E20 The secret stands for a token. The server proves it first, together with its
+//	    pin. What the client then shows is of no use at another cluster.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
 // restore of a history must bring back no token and no machine. backup.go saves and restores them on request, and
@@ -68,6 +70,7 @@
 // server, and route.go finds the way to it. upkeep.go renews a server's certificate, and sends its ledger to the others.
 // policy.go, owners.go and ephemeral.go have what operators decide about machines.
 // ledger_servers.go, servers.go and servers_flags.go keep the list of servers.
+// proof.go, proof_handler.go and proof_client.go let in those who have the secret.
 // clone.go gives the clones of a machine their own keys.
 // seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.
 package enroll

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
+	"github.com/tandem-actors/tandem/internal/trust/secret"
 )
 
 // The routes. Each of them checks its own credentials.
@@ -70,6 +71,8 @@ type Grant struct {
 	Ledger       *Ledger `json:"ledger,omitempty"`
 	// IsUsedElsewhere says that a node with the key of the request runs on another system.
 	IsUsedElsewhere bool `json:"used_elsewhere,omitempty"`
+	// Token is the login that the secret yields.
+	Token string `json:"token,omitempty"`
 }
 
 // A Service answers the routes for a server. Until [Service.Announce], it asks clients to try again.
@@ -82,6 +85,8 @@ type Service struct {
 	// Name and Voters are the server's --name and --voters.
 	Name   string
 	Voters int
+	// Secret lets its holders in without a token (E20). It may be empty.
+	Secret secret.Set
 
 	self    atomic.Pointer[Server]
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
@@ -155,6 +160,8 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 	var answer any
 	var err error
 	switch route := r.Method + " " + r.URL.Path; {
+	case route == "POST "+pathProof: // Also during the start, so that no copy takes this one for absent or empty.
+		answer, err = prove(r, s.Secret, statement{Pin: s.State.Pin()})
 	case s.self.Load() == nil:
 		err = webcore.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting").WithRetry(1)
 	case route == "GET "+Path:
@@ -163,6 +170,8 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 		answer = info
 	case route == "POST "+pathEnroll:
 		answer, err = s.enroll(r, port)
+	case route == "POST "+pathSecret:
+		answer, err = s.enrollBySecret(r, port)
 	case route == "POST "+pathLedger:
 		answer, err = s.share(r)
 	default:

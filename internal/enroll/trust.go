@@ -7,6 +7,9 @@ import (
 
 // This file decides whether a client may talk to a server (E1).
 
+// protocolUnverified is the protocol (ALPN) by which a client says that it accepts any certificate.
+const protocolUnverified = "tandem-any"
+
 // isPublic reports whether the system's authorities vouch that chain is that of the host of c.
 func (c Client) isPublic(chain []*x509.Certificate) bool {
 	host, _ := SplitAddress(c.Addr)
@@ -20,6 +23,9 @@ func (c Client) isPublic(chain []*x509.Certificate) bool {
 
 // tlsConfig returns the configuration for connections to the server of c.
 func (c Client) tlsConfig() *tls.Config {
+	if c.isUnverified { // A proof of the secret takes the place of the certificate.
+		return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, NextProtos: []string{"http/1.1", protocolUnverified}}
+	}
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12, // Our servers choose 1.3, but not every proxy has it.
 		InsecureSkipVerify: true,             // VerifyConnection checks the server.

@@ -35,7 +35,10 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 	}
 	b.WriteString(s.describeOrigin(self))
 	isNewCluster := len(ledger.Tokens) == 0 && s.Fleet.KeysFrom == ""
-	if !isNewCluster || !s.printsTokens || logging.IsJournal(w) {
+	if len(s.Secret) > 0 {
+		fmt.Fprintf(&b, "With the secret in $TANDEM_SECRET, the first command logs you in. The second prints how to add a machine:\n\n  %s %s\n  %s\n\n",
+			cli.Named("tandem login"), cli.Quote("https://"+shown), cli.Named("tandem token join"))
+	} else if !isNewCluster || !s.printsTokens || logging.IsJournal(w) {
 		b.WriteString("These print the commands that add a machine, and that log in:\n\n")
 		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("tandem token join"), s.stateArgument(), cli.Named("tandem token login NAME"))
 	} else if err := s.printFirstTokens(&b, self, state); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/logins"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
@@ -32,8 +33,10 @@ type login struct {
 	flags      *tokenFlags
 	name, ca   string
 	registrars []string
+	secretFile string
 
-	movedTo string // If the token is that of an earlier login, the only address that may get it.
+	secret  secret.Set // It is empty unless the login is by the secret.
+	movedTo string     // If the token is that of an earlier login, the only address that may get it.
 }
 
 func loginCommand() *cobra.Command {
@@ -47,14 +50,19 @@ SERVER is HOST, HOST:PORT or https://HOST of "tandem server", and the token is f
 token login". Such a token also proves that the server is the right one. A proxy in front
 of the server needs a certificate that this machine trusts, and its URL may have a path.
 
+If the servers have a secret, that replaces the token. With $TANDEM_SECRET or --secret-file,
+you get a new token for "admin". The secret is neither sent nor saved.
+
 If the servers of your current login have a new address, you need no token.
 
 For any other cluster, SERVER is the URL of a gateway, and the token one of its keys.`,
 		Example: `  tandem login a.example --token admin~…
+  tandem login a.example --secret-file tandem.secret
   tandem login https://tandem.example.com --token-file alice.token --name production`,
 		Args: cli.Args("SERVER"),
 	}
 	l := &login{flags: addToken(cmd, loginTokenVar)}
+	cmd.Flags().StringVar(&l.secretFile, "secret-file", "", "`file` with the secret of the servers, in place of a token; also $TANDEM_SECRET or $TANDEM_SECRET_FILE")
 	cmd.Flags().StringVar(&l.name, "name", "", "name for the saved cluster (default: its address)")
 	cmd.Flags().StringVar(&l.ca, "ca", "", "with the URL of a gateway: `file` with the certificate of its authority (default: those of the system)")
 	cmd.Flags().StringSliceVar(&l.registrars, "registrar", nil, "with the URL of a gateway: URLs of its registrars, for the commands that ask one")
@@ -72,7 +80,10 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if addrs, err := enroll.ParseAddresses(args[0]); err == nil && token == "" {
+	if l.secret, err = l.readSecret(args[0], token); err != nil {
+		return err
+	}
+	if addrs, err := enroll.ParseAddresses(args[0]); err == nil && token == "" && len(l.secret) == 0 {
 		token, l.movedTo = l.savedTokenFor(cmd.Context(), addrs)
 	}
 	find := l.atGateway
@@ -84,9 +95,13 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	if !isURL || isServerURL {
 		find = l.atServer
 	}
+	check := checkGateway
+	if len(l.secret) > 0 {
+		find, check = l.bySecret, awaitGateway
+	}
 	name, c, err := find(cmd.Context(), args[0], token)
 	if err == nil {
-		err = checkGateway(cmd.Context(), c)
+		err = check(cmd.Context(), c)
 	}
 	if err != nil {
 		return err
@@ -134,11 +149,15 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 	if err != nil {
 		return "", c, enroll.Explain(err, enroll.Login)
 	}
-	name = addressOf(grant.Servers[0])
-	if proxy, _, hasPath := strings.Cut(server.Addr, "/"); hasPath { // As for its URL.
-		name = strings.TrimSuffix(proxy, ":443")
+	return nameAt(server.Addr, &grant.Info), reachedAt(server.Addr, &grant.Info, token), nil
+}
+
+// nameAt returns a name for the cluster whose server at addr has sent info.
+func nameAt(addr string, info *enroll.Info) string {
+	if proxy, _, hasPath := strings.Cut(addr, "/"); hasPath { // As for its URL.
+		return strings.TrimSuffix(proxy, ":443")
 	}
-	return name, reachedAt(server.Addr, &grant.Info, token), nil
+	return addressOf(info.Servers[0])
 }
 
 // loginClients returns a client for each of addrs. Commands take the proxy of $HTTPS_PROXY if there is one, so the login

@@ -49,6 +49,7 @@ func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
 	}
 	s.service.State = state
 	s.service.Log = log
+	s.service.Secret = s.cfg.Secret
 	s.service.Name, s.service.Voters = s.cfg.Registrar.Name, s.cfg.Registrar.Voters
 	s.cfg.Registrar.Join = s.peerSeeds()
 	s.cfg.Registrar.Server = &s.service

@@ -1,0 +1,79 @@
+package enroll
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+
+	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
+	"github.com/tandem-actors/tandem/internal/trust/secret"
+)
+
+// This file is the server's side of letting in those who have the secret.
+
+const (
+	pathProof  = Path + "/proof"  // POST takes a challenge from anyone, and returns a proof.
+	pathSecret = Path + "/secret" // POST takes a secretRequest with its password, and returns a Grant.
+)
+
+// codeSecret refuses a password that follows from no secret of the server.
+const codeSecret = "secret"
+
+// A secretRequest asks for a [Grant] without a token.
+type secretRequest struct {
+	Kind Kind   `json:"kind"`
+	Host string `json:"host"` // The name by which the client has reached the server.
+}
+
+// prove answers the challenge in r. Without a secret, it answers as servers of release 0.6 do.
+func prove(r *http.Request, set secret.Set, st statement) (proof, error) {
+	if len(set) == 0 {
+		return proof{}, webcore.Problemf(http.StatusNotFound, "not-found", "the server has no secret")
+	}
+	var c challenge
+	if err := decode(r, maxRequest, &c); err != nil {
+		return proof{}, err
+	}
+	return c.answer(set, st), nil
+}
+
+// enrollBySecret checks the password of r, and returns what it yields.
+func (s *Service) enrollBySecret(r *http.Request, port Port) (g *Grant, err error) {
+	var asked secretRequest
+	if err := decode(r, maxRequest, &asked); err != nil {
+		return nil, err
+	}
+	if !sharesSecret(bearer(r), s.Secret, s.State.Pin(), asked.Kind) {
+		return nil, s.refuse(r, codeSecret, "the secret is not that of the server")
+	}
+	g = &Grant{Info: s.info(port)}
+	switch asked.Kind {
+	case Login:
+		g.Token, err = s.mintAdmin(r.Context(), asked.Host)
+	default:
+		err = webcore.Problemf(http.StatusBadRequest, CodeWrongKind, "the secret does not replace a %.16q token", asked.Kind)
+	}
+	if err != nil {
+		return nil, err
+	}
+	// Log: The holder of the secret at `peer` has logged in as admin, or has got the keys as a further copy.
+	s.Log.Info("secret accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)))
+	return g, nil
+}
+
+// mintAdmin returns a new token for an administrator who has reached the server as host.
+func (s *Service) mintAdmin(ctx context.Context, host string) (string, error) {
+	if err := s.certify(host); err != nil {
+		return "", err
+	}
+	text, _, err := s.State.Mint(Token{Kind: Login, Owner: "admin", Scopes: []keys.Scope{keys.Admin}, MadeBy: "a holder of the secret"})
+	if err != nil {
+		return "", err
+	}
+	telling, stop := context.WithTimeout(ctx, TellTimeout)
+	defer stop()
+	_ = s.State.Tell(telling) // The next request may reach any server. One that is away hears of the token later.
+	s.State.AwaitReload(ctx)
+	return text, nil
+}
