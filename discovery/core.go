@@ -91,6 +91,7 @@ type tickInfo struct {
 	busError    string   // why the bus is down; empty if it works
 	alive       []Member // the other registrars that gossip reports as alive
 	gone        []string // the names of servers that no longer count
+	listed      []string // the names of all that count, if the list of servers is open
 	alone       bool     // other registrars are configured, but none is alive
 	health      int      // memberlist's health score; 0 is healthy
 	answerLimit int      // bytes of actors that fit into an answer; 0 means maxAnswer
@@ -191,6 +192,9 @@ func (c *core) tick(now time.Time, s *tickInfo) {
 	c.registrars.self.Addr = s.addr
 	c.registrars.update(now, s.alive)
 	c.registrars.forgetDead(s.gone)
+	if s.listed != nil {
+		c.registrars.keepListed(s.listed)
+	}
 	c.updateRotation()
 	c.sendSuspects()
 	// No node can be heard now. Each tick extends the pause and the warm-up, so both count from the end of the

@@ -66,6 +66,7 @@ type gossipGroup struct {
 	meta         []byte                           // name and route
 	queue        *memberlist.TransmitLimitedQueue // pending broadcasts, at most two per instance
 	configured   []string                         // the seeds from the configuration
+	lastSeeds    []string                         // see followSeeds
 	searchFailed atomic.Bool                      // the last search found no other registrar
 
 	dropped, malformed atomic.Uint64 // see Counts
@@ -95,8 +96,12 @@ func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossip
 			host.Logger.Warn("no other registrar of this realm answers at the configured addresses; this one is alone until one does",
 				slog.Any("join", g.seedAddrs()), slog.String("realm", host.Realm))
 		}
+		if g.servers().IsOpen {
+			g.forgetFormer()
+		}
 		return g.seedAddrs()
 	}
+	g.searchNow = make(chan struct{}, 1)
 	g.savedAddrs = host.Peers
 	g.lookup = cfg.lookup
 	g.keys = cfg.Keys

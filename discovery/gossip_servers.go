@@ -2,11 +2,13 @@ package discovery
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
@@ -39,4 +41,25 @@ func (g *gossipGroup) NotifyAlive(peer *memberlist.Node) error {
 // forgetDead stops counting the dead registrars with these names.
 func (r *registrarSet) forgetDead(names []string) {
 	r.others = slices.DeleteFunc(r.others, func(k *knownRegistrar) bool { return !k.alive && slices.Contains(names, k.Name) })
+}
+
+// keepListed stops counting the dead registrars that do not have one of these names.
+func (r *registrarSet) keepListed(names []string) {
+	r.others = slices.DeleteFunc(r.others, func(k *knownRegistrar) bool { return !k.alive && !slices.Contains(names, k.Name) })
+}
+
+// followSeeds starts a search at once if an open list has a new address. Only the loop of the registrar calls it.
+func (g *gossipGroup) followSeeds(seeds []string) {
+	if slices.ContainsFunc(seeds, func(addr string) bool { return !slices.Contains(g.lastSeeds, addr) }) {
+		chans.Signal(g.searchNow)
+	}
+	g.lastSeeds = seeds
+}
+
+// forgetFormer forgets the members that are gone, and all addresses. An open list has those that are worth a search.
+func (g *gossipGroup) forgetFormer() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	clear(g.remembered)
+	maps.DeleteFunc(g.peers, func(_ string, p peer) bool { return !p.alive })
 }

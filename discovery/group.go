@@ -40,6 +40,7 @@ type group struct {
 	keyMismatchAt atomic.Pointer[time.Time] // when a join last failed because of different keys, or nil
 	joinFailed    atomic.Bool               // an address did not resolve or answer since this was reset
 	hasSearched   atomic.Bool               // the first search has ended
+	searchNow     chan struct{}             // ends the pause before the next search; may be nil
 	keyring       *memberlist.Keyring
 	cancelDials   context.CancelFunc // aborts current and future dials
 	alive         atomic.Int32       // number of live members, including this one

@@ -36,6 +36,7 @@ func (r *group) rejoin(ctx context.Context) {
 		r.syncMembers(ctx)
 		select {
 		case <-time.After(rejoinPause()):
+		case <-r.searchNow:
 		case <-ctx.Done():
 			return
 		}

@@ -310,7 +310,12 @@ func (r *Registrar) tickInfo() *tickInfo {
 		}
 	}
 	s.health, s.alone = r.gossip.HealthScore(), len(s.alive) == 0 && r.gossip.HasSeeds()
-	s.gone = r.gossip.servers().Gone
+	list := r.gossip.servers()
+	s.gone = list.Gone
+	if list.IsOpen {
+		s.listed = list.Names
+		r.gossip.followSeeds(list.Seeds)
+	}
 	return s
 }
 

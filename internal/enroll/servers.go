@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/link/webcore"
@@ -35,6 +36,16 @@ func (s *Service) change(f func(*Ledger) error) error {
 		s.ledger.Store(&l)
 	}
 	return err
+}
+
+// SetCopies replaces the other servers of a stateless copy, which it has from its database. Those that are gone leave no
+// trace, because no other ledger could bring them back.
+func (s *Service) SetCopies(others []Server) error {
+	return s.change(func(l *Ledger) error {
+		l.Servers = append(slices.DeleteFunc(l.Servers, func(listed Server) bool { return listed.Name != s.Name }), others...)
+		l.Removals = nil
+		return nil
+	})
 }
 
 // Exchange merges the ledger with those of the listed servers and of further ones, within [TellTimeout]. It returns the

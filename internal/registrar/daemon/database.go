@@ -31,10 +31,11 @@ func (r *registrar) openDatabase() (history.Database, error) {
 			return nil, &StateError{err}
 		}
 	}
-	return postgres.Open(postgres.Config{
+	database, err := postgres.Open(postgres.Config{
 		Address: r.cfg.Database, Realm: r.cfg.Realm, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize,
 		Name: r.cfg.Name, ID: r.discovery.Status().ID, Logger: r.cfg.Logger, Cluster: r.fingerprints, Stamp: stamp, OnEnd: r.outcomes.Count,
-		Linked: func() []identity.UUID { return r.linked(r.discovery.Status()) },
+		IsStateless: r.cfg.IsStateless,
+		Linked:      func() []identity.UUID { return r.linked(r.discovery.Status()) },
 		// After a failover of the database, the other live registrars must confirm that it lost no commit.
 		Others: func() (ids []identity.UUID) {
 			for _, other := range r.group().Others {
@@ -43,6 +44,10 @@ func (r *registrar) openDatabase() (history.Database, error) {
 			return ids
 		},
 	})
+	if r.copies != nil {
+		r.copies.table = database
+	}
+	return database, err
 }
 
 // fingerprints returns the values by which a database recognizes this cluster: the fingerprints of the registrars'

@@ -94,6 +94,9 @@ func (m *fitnessMonitor) answerNode(_, reply string, question []byte) {
 func (m *fitnessMonitor) round() {
 	r, o := m.r, m.observe()
 	m.mu.Lock()
+	if r.copies != nil && r.copies.view.Load().otherWorks() { // The table tells that even across a cut.
+		m.judge.NoteOtherWorks()
+	}
 	d := m.judge.Decide(o)
 	m.witnesses = 0
 	m.mu.Unlock()
@@ -134,6 +137,10 @@ func (m *fitnessMonitor) observe() fitness.Observation {
 	s, g := r.discovery.Status(), r.group()
 	r.nodeCount.Store(int64(s.Nodes + s.Suspects)) // Here, because these rounds go on while the store does not answer.
 	o := fitness.Observation{ID: s.ID, Name: r.cfg.Name, Linked: r.linked(s), Leads: r.history.Leads(), Fault: r.history.Usable()}
+	if r.copies != nil { // They need no majority. It only matters whether there is another.
+		o.Size = min(2, max(len(g.List.Names), len(o.Linked)+1))
+		return o
+	}
 	// The size from gossip counts only up to three, because it includes registrars that were replaced.
 	o.Size = max(g.Voters, min(g.Size, 3), len(o.Linked)+1)
 	if split := r.mesh.split.Load(); split != nil && split.isMinority {

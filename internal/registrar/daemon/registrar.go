@@ -50,6 +50,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	r := &registrar{cfg: cfg, failed: make(chan error, 1)}
+	r.copies = newCopyKeeper(r)
 	// This runs last, because the history must be closed before it is uploaded for a successor.
 	defer r.handOver(ctx)
 	defer func() {
@@ -61,6 +62,9 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 		r.wg.Wait()
 	}()
 	if err := r.start(ctx); err != nil {
+		return err
+	}
+	if err := r.joinCopies(ctx); err != nil {
 		return err
 	}
 	if cfg.Started != nil {
@@ -120,6 +124,7 @@ type registrar struct {
 	started      time.Time // of discovery; unlike the time in its status, this one is monotonic
 	voter        *lease.Server
 	staying      *staying.Server // nil without Config.Server
+	copies       *copyKeeper     // nil without Config.IsStateless
 	mesh         mesh
 	stopMesh     func() // stops mesh.run
 	fitness      *fitnessMonitor
@@ -229,7 +234,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 		Tokens: r.keys.apiTokens(), Sessions: r.keys.dashboardSessions(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificates, Version: r.cfg.Version, Logger: r.cfg.Logger,
 		Links: links, Trouble: r.cfg.Fitness.Trouble, RegistryTroubles: r.registryTroubles,
-		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.cfg.Beside,
+		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.mounts(),
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServerFunc(),
@@ -438,6 +443,9 @@ func (r *registrar) isReady() error {
 	// Denied reports permissions that the NATS server withholds from this registrar.
 	if err := errors.Join(r.discovery.Ready(), r.bus.Denied()); err != nil {
 		return err
+	}
+	if r.copies != nil { // The database decides which side of a partition serves.
+		return r.copies.checkJoined()
 	}
 	if split := r.mesh.split.Load(); split != nil && split.isMinority {
 		return split.err

@@ -28,6 +28,9 @@ func (r *registrar) servers() serverlist.List {
 	if r.cfg.Server == nil {
 		return serverlist.List{Size: r.cfg.Voters, Wanted: r.cfg.Voters}
 	}
+	if r.copies != nil {
+		return r.copies.list()
+	}
 	return r.cfg.Server.List()
 }
 
@@ -40,7 +43,7 @@ func (r *registrar) hasSeeds() bool { return len(r.cfg.Join) > 0 || len(r.server
 func (r *registrar) followServers(ctx context.Context) {
 	var up []string
 	var changed, exchanged time.Time
-	for r.cfg.Server != nil && sleep.For(ctx, listEvery) == nil {
+	for r.cfg.Server != nil && r.copies == nil && sleep.For(ctx, listEvery) == nil {
 		if now := memberNames(r.discovery.Status().Members); !slices.Equal(now, up) {
 			up, changed = now, time.Now()
 		}

@@ -48,6 +48,13 @@ func (a serverAdmin) List(ctx context.Context) httpapi.ServerList {
 			list.Leader = row.Name
 		}
 	}
+	if a.r.copies != nil {
+		list.Size, list.HasMajority = 1, true
+		if len(up) < len(rows) {
+			list.Advice = fmt.Sprintf("%d of %d are up; %s; if one stays, check the network between the copies", len(up), len(rows), leaveByThemselves)
+		}
+		return list
+	}
 	list.HasMajority = 2*len(up) > list.Size
 	if all := max(list.Size, len(rows)); len(up) < all {
 		list.Advice = fmt.Sprintf("%d of %d are up; start the others, or if they are gone for good, %s", len(up), all, a.r.servers().Advice(memberNames(up)))
@@ -76,6 +83,8 @@ func (a serverAdmin) expected(replication store.Replication) map[string]string {
 }
 
 const roleLeader = "leader"
+
+const leaveByThemselves = "copies that have stopped leave the list by themselves within seconds"
 
 // roleOf returns the role of a registrar that is up.
 func (a serverAdmin) roleOf(m discovery.Member, replication store.Replication) string {
@@ -112,6 +121,9 @@ func (a serverAdmin) Recover(ctx context.Context, survivors []string, why enroll
 
 // remove asks all servers for a sign of life and for their lists, and removes those that choose then returns.
 func (a serverAdmin) remove(ctx context.Context, why enroll.Removal, choose func(list serverlist.List, up, running []string) ([]string, error)) (done httpapi.ServerChange, _ error) {
+	if a.r.copies != nil {
+		return done, removalProblem(http.StatusConflict, "refused", errors.New(leaveByThemselves+", and the others need no majority"))
+	}
 	service := a.r.cfg.Server
 	running, err := service.Exchange(ctx)
 	if err = cmp.Or(err, service.CheckRemoved()); err != nil { //nolint:staticcheck // cmp.Or returns nil if all are nil.

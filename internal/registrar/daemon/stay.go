@@ -12,6 +12,9 @@ func (r *registrar) startStaying() (err error) {
 		Bus: r.bus, Realm: r.cfg.Realm, Name: r.cfg.Name, Logger: r.cfg.Logger,
 		Servers: func() int {
 			list := r.servers()
+			if list.IsOpen { // Any one copy serves all nodes.
+				return 1
+			}
 			return max(list.Size, len(list.Names))
 		},
 	})

@@ -26,6 +26,9 @@ func (r *registrar) parts() (parts []part) {
 		// The start failed before the HTTP server took over the listener.
 		parts = append(parts, part{"http", func(context.Context) error { return r.listener.Close() }})
 	}
+	if r.copies != nil && r.copies.stop != nil {
+		parts = append(parts, part{"row of the copy", r.copies.close})
+	}
 	if r.fitness != nil {
 		parts = append(parts, part{"fitness", func(context.Context) error { r.fitness.close(); return nil }})
 	}

@@ -19,6 +19,9 @@ type List struct {
 	Seeds   []string // The gossip addresses of the others.
 	Gone    []string // Those that were on the list.
 	Removed []string // Those of Gone that must not come back.
+	// IsOpen says that the servers are stateless copies, which come and go. One that is not listed is gone for good, and
+	// any one of them serves alone.
+	IsOpen bool
 }
 
 // Down returns the listed servers that are not in up.

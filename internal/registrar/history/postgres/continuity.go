@@ -154,6 +154,9 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	awaited := []identity.UUID{s.cfg.ID}
 	if time.Since(since) < 3*s.cfg.Timeout { // The others may need that long to give up the earlier server.
 		awaited = append(awaited, others...)
+		if s.cfg.IsStateless && sum.accepted.timeline != sum.timeline { // A new copy learns of the others only after this.
+			awaited = append(awaited, sum.holder)
+		}
 	}
 	// holdReason says why commits may be lost, if so. mustWait says that one of awaited has yet to confirm.
 	holdReason, mustWait := sum.judge(seen, awaited, s.known)

@@ -20,6 +20,7 @@
 //	P10 A connection uses the present password, shows it in no error, and leaves nothing behind at a pooler.
 //	P11 A migration outwaits an autovacuum, and names other sessions that block it. Meanwhile it holds up no registrar
 //	    that serves, and its own is not ready.
+//	P12 An idle stateless copy that does not lead needs one connection. A busy one goes on if the database refuses more.
 //
 // # Inside
 //
@@ -27,7 +28,8 @@
 // the tables, migration.go raises it, and blockers.go names what is in its way. cluster.go
 // checks whose the database is, and continuity.go whether it has gone back in time. row.go encodes entries, save.go merges them,
 // and write.go empties the outbox. find.go reads, leader_term.go serves the queue and keys.go its keys, prune.go
-// applies the limits, and transfer.go has backups and imports.
+// applies the limits, and transfer.go has backups and imports. copies.go lists the stateless copies, and
+// copies_pool.go saves their connections.
 //
 // [Open] starts a goroutine for each of: watching, following the URL, writing, pruning and indexing.
 // [Store.Close] waits for them. A leader term has one more, which renews it.

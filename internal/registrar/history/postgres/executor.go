@@ -62,7 +62,8 @@ const (
 type executor struct {
 	conn          *pgx.Conn
 	pool          *pgxpool.Pool
-	extraSettings string // Further settings.
+	share         *poolShare // Of pool. Only stateless copies have one.
+	extraSettings string     // Further settings.
 }
 
 // with returns e with further settings.
@@ -76,7 +77,11 @@ func (e executor) use(ctx context.Context, f func(executor) error) error {
 	if e.conn != nil {
 		return f(e)
 	}
-	return e.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return f(executor{conn: c.Conn(), extraSettings: e.extraSettings}) })
+	bound := func(c *pgxpool.Conn) error { return f(executor{conn: c.Conn(), extraSettings: e.extraSettings}) }
+	if e.share != nil {
+		return e.share.lend(ctx, bound)
+	}
+	return e.pool.AcquireFunc(ctx, bound)
 }
 
 // transact calls f with an executor for one transaction.
@@ -202,6 +207,15 @@ func (c *boundConn) Close() error {
 // newPool returns a pool of at most size connections. It connects when they are needed. Each new connection calls
 // config, and so gets the current URL and password.
 func newPool(config func() *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
+	cfg, err := poolConfig(config, size)
+	if err != nil {
+		return nil, err
+	}
+	return pgxpool.NewWithConfig(context.Background(), cfg)
+}
+
+// poolConfig returns the settings of such a pool.
+func poolConfig(config func() *pgx.ConnConfig, size int32) (*pgxpool.Config, error) {
 	// pgxpool accepts only a configuration from ParseConfig. With an empty URL, that reads the PG* environment
 	// variables.
 	pool, err := pgxpool.ParseConfig("")
@@ -214,7 +228,7 @@ func newPool(config func() *pgx.ConnConfig, size int32) (*pgxpool.Pool, error) {
 	}
 	pool.MaxConns = size
 	pool.MaxConnIdleTime = time.Minute
-	return pgxpool.NewWithConfig(context.Background(), pool)
+	return pool, nil
 }
 
 // closeConn ends a connection.

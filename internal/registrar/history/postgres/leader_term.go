@@ -74,7 +74,7 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 			chans.Signal(s.health.checkNow)
 		}
 		// A cancel is no failure, and the health check already reports a database that is down.
-		if ctx.Err() == nil && s.checkUsable(ctx) == nil {
+		if ctx.Err() == nil && s.checkUsable(ctx) == nil && !errors.Is(err, errOvertaken) {
 			s.recordProblem(&s.health.leadErr, err)
 		}
 		if err := sleep.For(ctx, retryPause); err != nil {
@@ -95,7 +95,12 @@ func (t *leaderTerm) acquire(ctx context.Context) (err error) {
 	// The lease need not wait for the disk, because the term's next commit flushes it. The work connection looks rows
 	// up by id, so one query plan fits all arguments.
 	t.lease.extraSettings, t.work.extraSettings = asyncCommit, planOnce
-	if t.lease.conn, err = pgx.ConnectConfig(ctx, s.connection()); err != nil {
+	if s.cfg.IsStateless {
+		if err := s.awaitVacancy(ctx); err != nil {
+			return err
+		}
+	}
+	if t.lease.conn, err = s.connect(ctx); err != nil {
 		return err
 	}
 	for {
@@ -103,6 +108,9 @@ func (t *leaderTerm) acquire(ctx context.Context) (err error) {
 			return err
 		} else if isTaken {
 			break
+		}
+		if s.cfg.IsStateless {
+			return errOvertaken
 		}
 		// Another registrar leads, which is no failure.
 		s.recordProblem(&s.health.leadErr, nil)
@@ -115,7 +123,7 @@ func (t *leaderTerm) acquire(ctx context.Context) (err error) {
 	if err := s.check(ctx); err != nil {
 		return err
 	}
-	if t.work.conn, err = pgx.ConnectConfig(ctx, s.connection()); err != nil {
+	if t.work.conn, err = s.connect(ctx); err != nil {
 		return err
 	}
 	// Timeout is the limit for a read. A write may take twice as long.

@@ -30,6 +30,8 @@ type Config struct {
 	// Age and Size limit the entries as in [store.Config]. If zero, [store.DefaultAge] and [store.DefaultSize].
 	Age  time.Duration
 	Size int64
+	// IsStateless says that the registrar is one of equal copies that keep all their state in the database.
+	IsStateless bool
 	// Name and ID are those of this registrar. If zero, the id is a new one.
 	Name string
 	ID   identity.UUID
@@ -105,13 +107,8 @@ func Open(cfg Config) (_ *Store, err error) {
 	}
 	s.health.init()
 	s.life, s.stop = context.WithCancel(context.Background())
-	if s.readers.pool, err = newPool(s.connection, readConnections); err != nil {
+	if err := s.openPools(); err != nil {
 		s.stop()
-		return nil, err
-	}
-	if s.background.pool, err = newPool(s.connection, ownConnections); err != nil {
-		s.stop()
-		s.readers.pool.Close()
 		return nil, err
 	}
 	// These check the database's health, remove old entries, build indexes, pick up a changed database URL, and flush
@@ -122,6 +119,20 @@ func Open(cfg Config) (_ *Store, err error) {
 	s.running.Go(s.followURL)
 	s.writing.Go(s.write)
 	return s, nil
+}
+
+// openPools gives s its pools, which connect when they are needed.
+func (s *Store) openPools() (err error) {
+	if s.cfg.IsStateless {
+		return s.openThriftyPool()
+	}
+	if s.readers.pool, err = newPool(s.connection, readConnections); err != nil {
+		return err
+	}
+	if s.background.pool, err = newPool(s.connection, ownConnections); err != nil {
+		s.readers.pool.Close()
+	}
+	return err
 }
 
 // connection returns how to make the next connection of s.

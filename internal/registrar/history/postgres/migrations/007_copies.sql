@@ -10,7 +10,8 @@ CREATE TABLE IF NOT EXISTS tandem_shared (
 -- The copies that run. Each renews its row, and the others remove one that is no longer renewed.
 CREATE TABLE IF NOT EXISTS tandem_copies (
 	name    text PRIMARY KEY,
-	server  jsonb NOT NULL, -- Its id and addresses.
+	data    jsonb NOT NULL, -- Its id and addresses.
+	server  text NOT NULL, -- The start of PostgreSQL that has stored the row.
 	renewed timestamptz NOT NULL
 );
 
