@@ -23,8 +23,9 @@ const defaultDir = "tandem-data"
 
 // A Config says how to start a [Server].
 type Config struct {
-	// Dir has the keys and the store of this server alone. It is required, and is created if needed. Commands like
-	// "tandem token" take it as --state-dir.
+	// Dir has the keys and the store of this server alone, and is created if needed. Commands like "tandem token" take it
+	// as --state-dir. It is required, unless there are both Secret and Database. Then the database has everything, and Dir
+	// only serves to move the keys of an earlier server there.
 	Dir string
 
 	// Listen is the host:port for machines, clients and the dashboard. Port 0 is a free one. The ports between servers are
@@ -137,6 +138,17 @@ func (c *Config) nodeForStart() runner.Config {
 
 func getenv(name string) string { return strings.TrimSpace(os.Getenv(name)) }
 
+// isStateless reports whether c is that of a copy without state.
+func (c *Config) isStateless() bool { return strings.TrimSpace(c.Secret) != "" && c.Database != "" }
+
+// portsDir returns the directory that keeps the ports, or "" if they need not last.
+func (c *Config) portsDir() string {
+	if c.isStateless() {
+		return ""
+	}
+	return c.Dir
+}
+
 // check returns the first mistake in c.
 func (c *Config) check(ctx context.Context) error {
 	n := &c.Node
@@ -160,8 +172,8 @@ func (c *Config) check(ctx context.Context) error {
 			return fmt.Errorf("config has Node.%s: leave it out, because the server connects its node", field.name)
 		}
 	}
-	if c.Dir == "" {
-		return errors.New("config has no Dir: give a directory for the keys and the store")
+	if c.Dir == "" && !c.isStateless() {
+		return errors.New("config has no Dir: give a directory for the keys and the store, or both Secret and Database")
 	}
 	if c.dashboardURL != "" && c.dashboardURL != daemon.NoLinks {
 		if _, err := weblink.Parse(c.dashboardURL); err != nil {

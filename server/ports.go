@@ -43,16 +43,8 @@ func loadPorts(dir, listen string) (p ports, err error) {
 	if listen == "" {
 		p = ports{API: enroll.DefaultPort, NATS: 4222, Route: 6222, Gossip: 7946, Ring: 7947, Direct: 7949}
 	}
-	path := filepath.Join(dir, portsFile)
-	data, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return p, fmt.Errorf("%w; give Dir a directory that you can write to", err)
-	}
-	if err == nil && json.Unmarshal(data, &p) != nil {
-		return p, fmt.Errorf("%s is not a JSON object with ports; correct it, or remove it and set Listen", path)
-	}
-	if listen == "" {
-		return p, nil
+	if err := p.read(dir); err != nil || listen == "" {
+		return p, err
 	}
 	addr, err := net.ResolveTCPAddr("tcp", listen) // Gossip cannot listen at a name.
 	if err != nil {
@@ -64,6 +56,22 @@ func loadPorts(dir, listen string) (p ports, err error) {
 	}
 	p.API = cmp.Or(uint16(addr.Port), p.API)
 	return p, nil
+}
+
+// read takes the ports that dir has kept, if any. dir may be empty.
+func (p *ports) read(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	path := filepath.Join(dir, portsFile)
+	data, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; give Dir a directory that you can write to", err)
+	}
+	if err == nil && json.Unmarshal(data, p) != nil {
+		return fmt.Errorf("%s is not a JSON object with ports; correct it, or remove it and set Listen", path)
+	}
+	return nil
 }
 
 // blockSize is the number of ports that a server chooses at once: one for each part, and one that it holds until the
@@ -128,8 +136,11 @@ func checkFree(addr string) error {
 
 func (p *ports) at(port uint16) string { return net.JoinHostPort(p.Host, strconv.Itoa(int(port))) }
 
-// save keeps p in dir. A full disk must not keep a server from starting, so a failure is only logged.
+// save keeps p in dir, unless that is empty. A full disk must not keep a server from starting, so a failure is only logged.
 func (p *ports) save(dir string, log *slog.Logger) {
+	if dir == "" {
+		return
+	}
 	data, err := json.MarshalIndent(p, "", "  ")
 	if err == nil {
 		err = statedir.ReplacePrivate(filepath.Join(dir, portsFile), append(data, '\n'))

@@ -39,7 +39,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	if err := c.check(ctx); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrMisuse, err)
 	}
-	p, err := loadPorts(c.Dir, c.Listen)
+	p, err := loadPorts(c.portsDir(), c.Listen)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	cfg.Registrar.Started = func(v daemon.Votes) { votes = v }
 	cfg.Ready = func(self enroll.Server, state *enroll.State) error {
 		s.self, s.state = self, state
-		p.save(c.Dir, log)
+		p.save(c.portsDir(), log)
 		return nil
 	}
 	cfg.Await = func(ctx context.Context, n runner.ReadyNode) error {
@@ -88,12 +88,12 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	node.Direct = cmp.Or(c.Node.Direct, p.at(p.Direct))
 	srv.Configure(&node)
 	defer s.warnIfNeeded(log)
-	return explainPort(srv.Run(ctx, node), c.Dir)
+	return explainPort(srv.Run(ctx, node), c.portsDir())
 }
 
 // warnIfNeeded says so if the end of s leaves the only other server without a majority.
 func (s *Server) warnIfNeeded(log *slog.Logger) {
-	if s.state == nil {
+	if s.state == nil || s.state.IsShared() {
 		return
 	}
 	if ledger, err := s.state.Ledger(); err == nil && len(ledger.Others(s.self.Name)) == 1 {
@@ -114,7 +114,7 @@ func (c *Config) settings(p *ports) (cfg nodeserver.Config, err error) {
 	r.HTTP = p.at(p.API)
 	r.NATSListen, r.NATSClusterPort = p.at(p.NATS), int(p.Route)
 	r.Gossip, r.Ring = p.at(p.Gossip), p.at(p.Ring)
-	r.Fresh = c.Join == "" && !hasServer(c.Dir) // No node has the new keys, so entities need not wait for earlier leases.
+	r.Fresh = c.Join == "" && !c.isStateless() && !hasServer(c.Dir) // No node has the new keys, so entities need not wait for earlier leases.
 	r.MaxLease = min(max(c.Node.Lease, lease.Default), lease.Max)
 	r.DashboardURL, r.TraceURL = c.dashboardURL, c.traceURL
 	r.QueueFor, r.IsStateTemporary = c.queueFor, c.isStateTemporary
@@ -182,6 +182,9 @@ func explainPort(err error, dir string) error {
 	if !isListen && !errors.Is(err, transport.ErrListen) && !errors.As(err, new(*daemon.ListenError)) {
 		return err
 	}
-	hint := "is a server running already? set Listen or $TANDEM_LISTEN to a free port; a server that has run before has its other ports in " + filepath.Join(dir, portsFile)
+	hint := "is a server running already? set Listen or $TANDEM_LISTEN to a free port"
+	if dir != "" {
+		hint += "; a server that has run before has its other ports in " + filepath.Join(dir, portsFile)
+	}
 	return usererr.Errorf(usererr.Failed, hint, "%w", err)
 }

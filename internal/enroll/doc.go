@@ -39,6 +39,8 @@
 //	E19 A name that a token has had counts as a login's for good, on all servers.
 //	E20 The secret stands for a token. The server proves it first, together with its
 //	    pin. What the client then shows is of no use at another cluster.
+//	E21 A copy without state confirms a change only once its database has it, and gives
+//	    back what the database has lost.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
 // restore of a history must bring back no token and no machine. backup.go saves and restores them on request, and
@@ -71,6 +73,7 @@
 // policy.go, owners.go and ephemeral.go have what operators decide about machines.
 // ledger_servers.go, servers.go and servers_flags.go keep the list of servers.
 // proof.go, proof_handler.go and proof_client.go let in those who have the secret.
+// shared.go and shared_content.go keep the directory of a copy without state like its database.
 // clone.go gives the clones of a machine their own keys.
 // seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.
 package enroll

@@ -103,6 +103,9 @@ func (s *State) names() ([]string, error) {
 
 // addName makes all further certificates valid for host.
 func (s *State) addName(host string) error {
+	if s.IsShared() {
+		return s.shareName(host)
+	}
 	lock, err := s.lock()
 	if err != nil {
 		return err

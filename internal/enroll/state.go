@@ -31,6 +31,8 @@ type State struct {
 	roster fileCache[Roster]
 	logins fileCache[[]string]
 	listed fileCache[[]string] // The names in the file of tokens.
+
+	mirror *mirror // It is nil unless the server is a copy without state.
 }
 
 // IsServer reports whether stateDir is that of a server, even if it is damaged.
@@ -185,7 +187,7 @@ func (s *State) merge(other *Ledger) (Ledger, error) {
 	if err := other.check(); err != nil {
 		return Ledger{}, fmt.Errorf("the ledger of another server: %w", err)
 	}
-	return s.update(func(l *Ledger) error {
+	return s.updateFiles(func(l *Ledger) error {
 		*l = l.merge(other, time.Now())
 		return nil
 	})
@@ -209,8 +211,16 @@ func parseLedger(text []byte) (l Ledger, err error) {
 	return l, l.check()
 }
 
-// update applies change to the ledger, and makes the files of tokens, owners and logins agree with the result (E5, E18, E19).
+// update applies change to the ledger. A copy without state first stores the result in its database (E21).
 func (s *State) update(change func(*Ledger) error) (Ledger, error) {
+	if s.IsShared() {
+		change = s.storing(change)
+	}
+	return s.updateFiles(change)
+}
+
+// updateFiles applies change to the ledger, and makes the files of tokens, owners and logins agree with the result (E5, E18, E19).
+func (s *State) updateFiles(change func(*Ledger) error) (Ledger, error) {
 	lock, err := s.lock()
 	if err != nil {
 		return Ledger{}, err

@@ -72,10 +72,7 @@ func (l *tokenLog) logChanges() error {
 		return err
 	}
 	if l.logged == nil { // If the file is missing or damaged, this is the first look.
-		l.logged, _ = readFile(l.dir, loggedFile, func(text []byte) (all map[string]loggedToken, err error) {
-			err = json.Unmarshal(text, &all)
-			return all, err
-		})
+		l.logged = readLogged(l.dir)
 	}
 	var now map[string]loggedToken
 	// Only under the lock does the ledger agree with the file of tokens.
@@ -87,6 +84,15 @@ func (l *tokenLog) logChanges() error {
 	}
 	l.report(now)
 	return writeFile(l.dir, loggedFile, encodeJSON(now))
+}
+
+// readLogged returns the content of loggedFile in dir, or nil if that is missing or damaged.
+func readLogged(dir string) map[string]loggedToken {
+	all, _ := readFile(dir, loggedFile, func(text []byte) (all map[string]loggedToken, err error) {
+		err = json.Unmarshal(text, &all)
+		return all, err
+	})
+	return all
 }
 
 // read returns the tokens of the ledger, those in the file of tokens, and those that have just left that file.

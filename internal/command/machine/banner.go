@@ -24,13 +24,17 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 		return err
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Tandem server %s, with its keys and history in %s. Ctrl-C stops it.\n\n", self.Name, cli.Quote(s.StateDir))
+	place := cli.Quote(s.StateDir)
+	if s.IsStateless() {
+		place = "its database"
+	}
+	fmt.Fprintf(&b, "Tandem server %s, with its keys and history in %s. Ctrl-C stops it.\n\n", self.Name, place)
 	shown, gateway := cmp.Or(s.Fleet.Front, self.At(self.API)), self.At(self.Gateway)
 	if s.Fleet.Front != "" {
 		gateway = s.Fleet.Front + enroll.PathGateway
 	}
 	fmt.Fprintf(&b, "  dashboard  https://%s\n  gateway    https://%s\n\n", shown, gateway)
-	if len(ledger.Others(self.Name)) == 1 && s.Fleet.Peers == "" {
+	if len(ledger.Others(self.Name)) == 1 && s.Fleet.Peers == "" && !s.IsStateless() {
 		b.WriteString("The cluster has two servers, and needs both until a third has joined.\n\n")
 	}
 	b.WriteString(s.describeOrigin(self))

@@ -30,7 +30,7 @@ var systemTokenFiles = []string{"/etc/tandem/join.env", "/etc/tandem/server.env"
 // A hideFlag is the flag --hide-keys, which keeps the secrets of a machine from its jobs.
 type hideFlag struct {
 	tokens         *tokenFlags
-	given          []string // The paths of --keys-from and --tls-key. They may be empty.
+	given          []string // The paths of --keys-from, --tls-key and the like. They may be empty.
 	value, isGiven bool
 }
 
@@ -60,7 +60,11 @@ func (f *hideFlag) read(cmd *cobra.Command, _ []string) (err error) {
 // apply hides the state directory dir from jobs, if the user or the directory asks for that. It must be the first to
 // write there.
 func (f *hideFlag) apply(dir string) error {
-	isDefault := (process.MayHide() || isOfUnit(dir)) && markIfNew(dir)
+	return f.applyWithDefault(dir, (process.MayHide() || isOfUnit(dir)) && markIfNew(dir))
+}
+
+// applyWithDefault hides dir from jobs if the user asks for that, or says nothing and isDefault holds.
+func (f *hideFlag) applyWithDefault(dir string, isDefault bool) error {
 	switch {
 	case f.isGiven && f.value:
 		return f.insist(dir)

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/registrar"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/server"
+	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // serverFlags are the flags of server.
@@ -17,6 +18,7 @@ type serverFlags struct {
 	state        *stateFlag
 	flags        *tokenFlags
 	hide         *hideFlag
+	secret       *secretFlag
 	database     *registrar.DatabaseFlags
 	printsTokens bool
 	origin       server.Origin
@@ -41,6 +43,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 	}
 	s := &serverFlags{Config: server.Defaults(), state: addState(cmd, "server"), flags: addToken(cmd, joinTokenVar)}
 	s.hide = addHide(cmd, s.flags)
+	s.secret = addSecret(cmd)
 	r := &s.Registrar
 	flags := cmd.Flags()
 	flags.StringVar(&s.Join, "join", "", "`SERVER` of the cluster to join at the first start; it needs a token from \"tandem token server\"")
@@ -68,7 +71,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 	s.node = node.AddFlags(cmd, server.NodeDefaults())
 	s.node.Role = node.Server
 	cli.GroupFlags(cmd,
-		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
+		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "secret-file", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
 		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "plain-http", "one-port", "tls-cert", "tls-key", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}},
 		addFleetFlags(cmd, &s.Fleet))
 	cmd.RunE = s.run
@@ -89,8 +92,8 @@ func (s *serverFlags) run(cmd *cobra.Command, _ []string) error {
 	if err := s.check(cmd); err != nil {
 		return err
 	}
-	s.hide.given = []string{s.Fleet.KeysFrom, s.TLSKey}
-	if err := s.hide.apply(s.StateDir); err != nil {
+	s.hide.given = []string{s.Fleet.KeysFrom, s.TLSKey, s.secret.path()}
+	if err := s.hideKeys(); err != nil {
 		return err
 	}
 	s.Ready = func(self enroll.Server, state *enroll.State) error {
@@ -110,12 +113,28 @@ func (s *serverFlags) run(cmd *cobra.Command, _ []string) error {
 	return s.node.Run(cmd.Context(), cmd.ErrOrStderr(), srv.Run)
 }
 
+// hideKeys keeps the keys of the server from its jobs.
+func (s *serverFlags) hideKeys() error {
+	if !s.IsStateless() {
+		return s.hide.apply(s.StateDir)
+	}
+	root, err := server.ScratchRoot()
+	if err != nil {
+		return err
+	}
+	s.hide.given = append(s.hide.given, s.StateDir) // It may have the keys from before the move.
+	return s.hide.applyWithDefault(root, process.MayHide() || isOfUnit(s.StateDir))
+}
+
 // check completes the flags, and returns an error for those that cannot work.
 func (s *serverFlags) check(cmd *cobra.Command) (err error) {
 	if s.Registrar.Database, err = s.database.Address(); err != nil {
 		return err
 	}
-	if s.StateDir, err = s.state.path(); err != nil {
+	if s.Secret, err = s.secret.read(); err != nil {
+		return err
+	}
+	if s.StateDir, err = s.state.path(); err != nil && !s.IsStateless() { // A container may have no home.
 		return err
 	}
 	if err := registrar.CheckQueueFlag(&s.Registrar); err != nil {

@@ -191,7 +191,8 @@ func assignCommand() *cobra.Command {
 		Short: "Give a database to a new cluster",
 		Long: `Give a database to a cluster with other keys, as after the loss of all servers.
 A database knows its cluster, and refuses the registrars of others. Their log
-and "tandem check" then show the FINGERPRINT for this command.
+and "tandem check" then show the FINGERPRINT for this command. With "copies" in its
+place, the next server with a secret makes new keys, and sealed ones are deleted.
 
 Stop the registrars of the earlier cluster first. Those of the new one need no
 restart. Queued runs are on hold until "tandem queue release" lets them begin.`,
@@ -202,8 +203,8 @@ restart. Queued runs are on hold until "tandem queue release" lets them begin.`,
 	a := &asker{cmd: cmd, out: cli.AddOutput(cmd)}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		fingerprint := strings.ToLower(args[0])
-		if raw, err := hex.DecodeString(fingerprint); (err != nil || len(raw) != 4) && fingerprint != postgres.NoKeys {
-			return cli.Errorf(cli.Usage, "copy it from the log of the registrar that is refused", "a fingerprint has eight hex digits, or is %s", postgres.NoKeys)
+		if raw, err := hex.DecodeString(fingerprint); (err != nil || len(raw) != 4) && fingerprint != postgres.NoKeys && fingerprint != postgres.NewCopies {
+			return cli.Errorf(cli.Usage, "copy it from the log of the registrar that is refused", "a fingerprint has eight hex digits, or is %s or %s", postgres.NoKeys, postgres.NewCopies)
 		}
 		address, err := database.required()
 		if err != nil {

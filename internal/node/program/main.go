@@ -72,7 +72,8 @@ func (p Program) runProcess() error {
 	otelsetup.ReportStart()
 	WarnOfIgnored(p.Node.Logger, os.Getenv, p.IsServer)
 	// The Config has these secrets, and the program's child processes must not inherit them.
-	if err := errors.Join(os.Unsetenv("TANDEM_JOIN_TOKEN"), os.Unsetenv("TANDEM_DATABASE")); err != nil {
+	if err := errors.Join(os.Unsetenv("TANDEM_JOIN_TOKEN"), os.Unsetenv("TANDEM_DATABASE"),
+		os.Unsetenv("TANDEM_SECRET"), os.Unsetenv("TANDEM_SECRET_FILE")); err != nil {
 		return err
 	}
 

@@ -18,7 +18,8 @@ import (
 
 // A Config says how to run a server. Begin with [Defaults].
 type Config struct {
-	// StateDir has the keys and the history of the server. It is required.
+	// StateDir has the keys and the history of the server. It is required, except for a copy without state. That takes
+	// the keys from there if its database has none, and leaves the directory alone otherwise.
 	StateDir string
 	// Registrar has the name of the server, its ports and its store. The server itself sets the registrar's keys, state
 	// directory, peers, routes, logger and Ready.
@@ -72,13 +73,16 @@ func NodeDefaults() runner.Config {
 // Complete fills in the settings that follow from others or from the last start, and returns an error for those that
 // cannot work. It writes no file, and may be called twice.
 func (c *Config) Complete() (err error) {
-	if c.StateDir == "" {
+	if c.StateDir == "" && !c.IsStateless() {
 		return usererr.Errorf(usererr.Usage, "give --state-dir", "a server needs a state directory")
 	}
 	r := &c.Registrar
 	c.given = cmp.Or(c.given, &givenIdentity{r.Name, r.Advertise})
 	previous := c.previous()
 	r.Name = cmp.Or(r.Name, previous.Name, c.DefaultName, enroll.HostName(), "server")
+	if err := c.completeStateless(); err != nil {
+		return err
+	}
 	if err := usererr.CheckNames("--name", r.Name, identity.DefaultRealm); err != nil {
 		return err
 	}
@@ -88,7 +92,9 @@ func (c *Config) Complete() (err error) {
 		}
 	}
 	r.Keys = enroll.KeysIn(c.StateDir)
-	r.StateDir = c.StateDir
+	if !r.IsStateless {
+		r.StateDir = c.StateDir
+	}
 	for flag, addr := range map[string]string{"http": r.HTTP, "gateway": c.Gateway, "nats-listen": r.NATSListen, "gossip": r.Gossip, "ring": r.Ring} {
 		if err := usererr.CheckBind(flag, addr, r.Keys, false); err != nil {
 			return err

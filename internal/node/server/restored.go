@@ -38,6 +38,9 @@ const (
 // Identify settles the name and address of a server whose state directory may have been restored. It is called before
 // [Server.Configure].
 func (s *Server) Identify(ctx context.Context) (Origin, error) {
+	if s.stateless != nil {
+		return Usual, nil
+	}
 	dir := s.cfg.StateDir
 	s.service.Backup, _ = enroll.RestoredFrom(dir)
 	state, err := enroll.OpenWhole(dir)

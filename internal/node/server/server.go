@@ -30,6 +30,8 @@ type Server struct {
 	cfg     Config
 	lock    io.Closer
 	service enroll.Service
+	// stateless is nil unless the server is a copy without state.
+	stateless *stateless
 	// With one port, the registrar's HTTP server passes requests on to these, once their parts have started.
 	sharedGateway, sharedNATS, sharedNode web.Pending
 	standby                               web.Standby
@@ -44,20 +46,34 @@ func Open(cfg Config) (*Server, error) {
 	if err := cfg.Complete(); err != nil {
 		return nil, err
 	}
-	lock, err := enroll.LockDir(cfg.StateDir)
-	if err != nil {
+	s := &Server{cfg: cfg}
+	if err := s.takeDir(); err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, lock: lock}
 	s.service.Front = cfg.Fleet.Front
 	s.cfg.Registrar.Fitness = new(fitness.State)
 	s.mount()
 	return s, nil
 }
 
-// Close unlocks the state directory.
+// takeDir locks the state directory, or makes the scratch directory that takes its place.
+func (s *Server) takeDir() (err error) {
+	if !s.cfg.IsStateless() {
+		s.lock, err = enroll.LockDir(s.cfg.StateDir)
+		return err
+	}
+	if s.stateless, err = newStateless(&s.cfg); err != nil {
+		return err
+	}
+	s.lock = s.stateless
+	s.cfg.StateDir = s.stateless.scratch.path
+	s.cfg.Registrar.Keys = enroll.KeysIn(s.cfg.StateDir)
+	return nil
+}
+
+// Close unlocks the state directory, or removes the scratch directory.
 func (s *Server) Close() {
-	_ = s.lock.Close() // Nothing was written.
+	_ = s.lock.Close() // Nothing was written that must last.
 }
 
 // Configure gives cfg the name, keys and addresses of the server's node.
@@ -100,6 +116,8 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 	s.cfg.Registrar.Abort = cfg.Abort
+	starting, endStart := context.WithCancel(serving)
+	defer endStart()
 	ready := cfg.Ready
 	cfg.Ready = func(n runner.ReadyNode) error {
 		if err := s.announce(serving, n.GatewayURL()); err != nil {
@@ -110,6 +128,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 				return err
 			}
 		}
+		endStart()
 		if ready == nil {
 			return nil
 		}
@@ -125,6 +144,13 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	if err := s.prepare(ctx, n.Logger()); err != nil {
 		return enroll.Explain(err, enroll.JoinServer)
 	}
+	var refusal error
+	s.wg.Go(func() {
+		if refusal = s.awaitRefusal(starting); refusal != nil {
+			stopNode(refusal)
+		}
+	})
+	s.keepStateless(serving)
 	select {
 	case <-s.startRegistrar(serving, stopNode):
 		_, addr, _ := strings.Cut(s.registrar.NATSURL, "://")
@@ -137,6 +163,9 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	release := cfg.Systemd.Hold(serving, n.Logger()) // The registrar may stay for nodes that stop.
 	s.wg.Wait()
 	release()
+	if refusal != nil {
+		return refusal
+	}
 	if errors.As(s.failure, new(*daemon.ListenError)) {
 		return usererr.Errorf(usererr.Failed, "is a server running already? for the flags that choose other ports, see: tandem server --help", "%w", s.failure)
 	}

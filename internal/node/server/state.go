@@ -15,6 +15,9 @@ import (
 
 // previous returns the address with which the server has last started, or the zero Server.
 func (c *Config) previous() (self enroll.Server) {
+	if c.IsStateless() {
+		return self
+	}
 	if state, err := enroll.Open(c.StateDir); err == nil { // The start reports the error.
 		self, _ = state.Self()
 	}
@@ -37,7 +40,7 @@ func defaultHost(previous string, own []netip.Addr) string {
 
 // prepare opens or makes the keys, and completes the settings of the registrar.
 func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
-	state, err := s.openState(ctx)
+	state, err := s.openKeys(ctx, log)
 	if err != nil {
 		return err
 	}
@@ -55,7 +58,22 @@ func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
 	s.cfg.Registrar.Server = &s.service
 	s.cfg.Registrar.Logger = log
 	s.cfg.Registrar.Version = release.Version
+	if s.stateless != nil {
+		return nil
+	}
 	return s.updateServers(ctx)
+}
+
+// openKeys returns the keys of the server, unless its database will never accept them.
+func (s *Server) openKeys(ctx context.Context, log *slog.Logger) (*enroll.State, error) {
+	if s.stateless != nil {
+		return s.stateless.open(ctx, log)
+	}
+	state, err := s.openState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return state, s.checkDatabase(ctx, state)
 }
 
 // openState returns the keys of the server. At the first start, it makes them, or gets them from another server.

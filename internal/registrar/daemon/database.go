@@ -1,8 +1,6 @@
 package daemon
 
 import (
-	"encoding/hex"
-
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
@@ -50,16 +48,10 @@ func (r *registrar) openDatabase() (history.Database, error) {
 	return database, err
 }
 
-// fingerprints returns the values by which a database recognizes this cluster: the fingerprints of the registrars'
-// keys, and the id of the key directory if it has one. During a key rotation, all registrars share at least one key.
-// The id also outlasts a rotation during which no registrar runs.
+// fingerprints returns the values by which a database recognizes this cluster.
 func (r *registrar) fingerprints() []string {
 	if r.keys == nil {
 		return []string{postgres.NoKeys}
 	}
-	all := r.keys.rings[keys.Registrar].Fingerprints()
-	if id := keys.ID(r.cfg.Keys); id != "" {
-		all = append(all, hex.EncodeToString([]byte(id))) // The file may hold bytes that no text column takes.
-	}
-	return all
+	return keys.ClusterFingerprints(r.cfg.Keys, r.keys.rings[keys.Registrar])
 }

@@ -61,17 +61,8 @@ func EditTokens(dir string, add []Listed, remove []Hash) error {
 	if err != nil {
 		return err
 	}
-	isRemoved := make(map[string]bool) // By the hash, and by the part of it that a label has.
-	for _, hash := range remove {
-		isRemoved[string(hash[:])] = true
-		isRemoved[string(hash[:len(label{}.prefix)])] = true
-	}
 	var text strings.Builder
-	for line := range strings.Lines(old) {
-		if !isRemoved[string(hashIn(line))] {
-			text.WriteString(strings.TrimSuffix(line, "\n") + "\n")
-		}
-	}
+	text.WriteString(WithoutTokens(old, remove))
 	for _, t := range add {
 		if !isOwner(t.Owner) {
 			return fmt.Errorf("%.64q is not the name of an owner", t.Owner)
@@ -86,6 +77,22 @@ func EditTokens(dir string, add []Listed, remove []Hash) error {
 		return &Error{path, fmt.Errorf("after this change, %w", err), "nothing was changed; " + hintLines}
 	}
 	return Replace(path, []byte(text.String()))
+}
+
+// WithoutTokens returns the text of a file of tokens without the lines of those in remove.
+func WithoutTokens(old string, remove []Hash) string {
+	isRemoved := make(map[string]bool) // By the hash, and by the part of it that a label has.
+	for _, hash := range remove {
+		isRemoved[string(hash[:])] = true
+		isRemoved[string(hash[:len(label{}.prefix)])] = true
+	}
+	var text strings.Builder
+	for line := range strings.Lines(old) {
+		if !isRemoved[string(hashIn(line))] {
+			text.WriteString(strings.TrimSuffix(line, "\n") + "\n")
+		}
+	}
+	return text.String()
 }
 
 // hashIn returns the hash in a line of the file, or the part of it that a label has, or nil.

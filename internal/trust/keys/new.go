@@ -2,6 +2,7 @@ package keys
 
 import (
 	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -31,10 +32,11 @@ func Create(dir string) error {
 			return err
 		}
 	}
-	return os.WriteFile(filepath.Join(dir, idFile), []byte(rand.Text()+"\n"), 0o600)
+	return os.WriteFile(filepath.Join(dir, IDFile), []byte(rand.Text()+"\n"), 0o600)
 }
 
-const idFile = "tandem-id"
+// IDFile has the [ID] of a directory.
+const IDFile = "tandem-id"
 
 // ID returns a text that is new after each [Create] in dir, and that a rotation keeps. It is no secret, and is empty
 // for keys that were made in another way.
@@ -42,8 +44,19 @@ func ID(dir string) string {
 	if dir == "" {
 		return ""
 	}
-	text, _ := os.ReadFile(filepath.Join(dir, idFile)) // The file is optional, and may have any mode.
+	text, _ := os.ReadFile(filepath.Join(dir, IDFile)) // The file is optional, and may have any mode.
 	return strings.TrimSpace(string(text))
+}
+
+// ClusterFingerprints returns the values by which a database recognizes the cluster with the keys in dir: the
+// fingerprints of ring, which is that of the registrars, and the [ID] if there is one. During a key rotation, all
+// registrars share at least one key. The id also outlasts a rotation during which no registrar runs.
+func ClusterFingerprints(dir string, ring *Keyring) []string {
+	all := ring.Fingerprints()
+	if id := ID(dir); id != "" {
+		all = append(all, hex.EncodeToString([]byte(id))) // The file may hold bytes that no text column takes.
+	}
+	return all
 }
 
 func random() []byte {

@@ -13,7 +13,7 @@ func TestID_staysIfOthersMayReadIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := ID(dir)
-	if err := os.Chmod(filepath.Join(dir, idFile), 0o644); err != nil {
+	if err := os.Chmod(filepath.Join(dir, IDFile), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if got := ID(dir); got != want || got == "" {

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -17,6 +18,50 @@ const NoKeys = "no-keys"
 const strangerTime = 15 * time.Second
 
 const ownDatabase = "give each cluster a database or a schema of its own"
+
+// NewCopies stands for the fingerprint of a cluster that copies without state have yet to found.
+const NewCopies = "copies"
+
+// ErrNeedsSecret says that a registrar with keys of its own has come to the database of copies without state.
+var ErrNeedsSecret = errors.New("it belongs to copies that share a secret; give this server that secret in $TANDEM_SECRET, or " + ownDatabase)
+
+// An OtherClusterError says that the tables belong to a cluster with other keys.
+type OtherClusterError struct {
+	Fingerprint string // Of the cluster that was refused.
+}
+
+// Error says how that cluster can get the tables.
+func (e *OtherClusterError) Error() string {
+	return fmt.Sprintf("it belongs to another cluster, whose keys differ; %s, or, if that cluster is gone for good, "+
+		"run: tandem database assign %s --database-file DATABASE", ownDatabase, e.Fingerprint)
+}
+
+// isOfOtherCluster reports whether tables with the stored fingerprints belong to a cluster that has none of ours.
+func isOfOtherCluster(stored, ours []string) bool {
+	return len(stored) > 0 && !slices.ContainsFunc(ours, func(f string) bool { return slices.Contains(stored, f) })
+}
+
+// CheckCluster returns [ErrNeedsSecret] or an [*OtherClusterError] if a server with a directory and these fingerprints
+// will never get the tables. It changes nothing.
+func CheckCluster(ctx context.Context, a *Address, fingerprints []string) error {
+	return withConnection(ctx, a, defaultTimeout, func(db executor) error {
+		var cluster []string
+		var isSealed bool
+		// Through to_jsonb, a column that old tables lack reads as NULL.
+		const sql = `SELECT coalesce(to_jsonb(m) -> 'cluster', '[]'), coalesce((to_jsonb(m) ->> 'sealed')::boolean, false) FROM tandem_meta m`
+		switch err := db.Query(ctx, sql).Scan(&cluster, &isSealed); {
+		case codeOf(err) == codeNoTable:
+			return nil
+		case err != nil:
+			return err
+		case isSealed:
+			return ErrNeedsSecret
+		case isOfOtherCluster(cluster, fingerprints):
+			return &OtherClusterError{fingerprints[0]}
+		}
+		return nil
+	})
+}
 
 // A member decides whether the tables are those of a registrar's cluster (P7).
 type member struct {
@@ -61,8 +106,7 @@ func (m *member) admit(now time.Time, sum *summary, registrars []identity.UUID) 
 	switch {
 	// Tables without stored fingerprints belong to no cluster yet.
 	case !matches && len(sum.cluster) > 0:
-		return fmt.Errorf("it belongs to another cluster, whose keys differ; %s, or, if that cluster is gone for good, "+
-			"run: tandem database assign %s --database-file DATABASE", ownDatabase, m.fingerprints[0])
+		return &OtherClusterError{m.fingerprints[0]}
 	case m.isAdmitted: // From here on no key proves anything, so the cluster that uses the tables keeps them.
 		return nil
 	case hasUnknownLeader:
@@ -91,7 +135,16 @@ func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, er
 		return 0, err
 	}
 	err = transact(ctx, a, func(tx executor) error {
-		if _, err := tx.Exec(ctx, `UPDATE tandem_meta SET cluster = ARRAY[$1::text]`, fingerprint); err != nil {
+		// Sealed keys stay, so that a mistake can be undone. Their copies claim the tables again when they start.
+		const assign = `UPDATE tandem_meta SET cluster = $1, sealed = false, version = CASE WHEN version = $2 THEN 1 ELSE version END`
+		cluster := []string{fingerprint}
+		if fingerprint == NewCopies {
+			cluster = []string{}
+			if _, err := tx.Exec(ctx, `DELETE FROM tandem_shared`); err != nil {
+				return err
+			}
+		}
+		if _, err := tx.Exec(ctx, assign, cluster, sealedVersion); err != nil {
 			return err
 		}
 		// The argument is a lower bound for the sequence number of this commit, and none is needed.

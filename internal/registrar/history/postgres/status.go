@@ -226,9 +226,10 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 		SELECT ` + thisServer + `, coalesce(origin, ''), server, timeline, m.xmin::text,
 			coalesce(realm, ''), cluster, witnesses, ` + lastStamp + `, has_queue AND voters > 0 AND 2 * cardinality(moved) <= voters,
 			greatest(since, expired, evicted + interval '1ms'), ` + isTrimmed + `, coalesce(evicted > now() - $1::interval, false),
-			bytes, key_bytes, evictions, ` + leaderIsAlive + `, coalesce(registrar, $2), coalesce(name, '')
+			bytes, key_bytes, evictions, ` + leaderIsAlive + `, coalesce(registrar, $2), coalesce(name, ''), m.sealed
 		FROM tandem_meta m, tandem_term`
 	var realm string
+	var isSealed bool
 	// accepted is the database in which the registrars last used the tables, and witnesses are the registrars that
 	// found no commit missing after a failover. stamp is the number of the last commit. lacksFiles says that the queue
 	// was imported from the local files of at most half of the registrars, and so may be outdated. isTrimmed says that
@@ -237,9 +238,12 @@ func (s *Store) describe(ctx context.Context, db executor, m *member) (sum summa
 		&sum.server, &sum.accepted.origin, &sum.accepted.server, &sum.accepted.timeline, &sum.revision,
 		&realm, &sum.cluster, &sum.witnesses, &sum.stamp, &sum.lacksFiles,
 		&sum.oldest, &sum.isTrimmed, &sum.isShort,
-		&sum.bytes, &sum.keyBytes, &sum.evictions, &sum.isHeld, (*[16]byte)(&sum.holder), &sum.name)
+		&sum.bytes, &sum.keyBytes, &sum.evictions, &sum.isHeld, (*[16]byte)(&sum.holder), &sum.name, &isSealed)
 	if err != nil {
 		return sum, err
+	}
+	if isSealed && !s.cfg.IsStateless {
+		return sum, ErrNeedsSecret
 	}
 	if err := checkRealm(realm, s.cfg.Realm); err != nil {
 		return sum, err

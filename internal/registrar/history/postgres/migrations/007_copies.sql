@@ -1,9 +1,12 @@
 -- Only copies that keep no state use these tables. Release 0.6 ignores them, and can go on using the others.
 
+-- Such copies have the tables, and no other registrar may use them.
+ALTER TABLE tandem_meta ADD IF NOT EXISTS sealed boolean NOT NULL DEFAULT false;
+
 -- What the state directory of a server has otherwise. All of it is sealed.
 CREATE TABLE IF NOT EXISTS tandem_shared (
 	name    text PRIMARY KEY,
-	version bigint NOT NULL, -- It grows with each change.
+	version bigint NOT NULL, -- It is new after each change.
 	sealed  bytea NOT NULL
 );
 

@@ -1,0 +1,63 @@
+package machine
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/trust/secret"
+)
+
+const (
+	secretVar     = "TANDEM_SECRET"
+	secretFileVar = secretVar + "_FILE"
+)
+
+// A secretFlag is the flag --secret-file. No flag takes the secret itself, because other users can see flags.
+type secretFlag struct{ file string }
+
+func addSecret(cmd *cobra.Command) *secretFlag {
+	f := new(secretFlag)
+	cmd.Flags().StringVar(&f.file, "secret-file", "", "`file` with the secret that equal servers share; also $"+secretFileVar+", or the secret itself in $"+secretVar)
+	return f
+}
+
+// read returns the secrets, if there are any. It removes their variables from the environment, so that no job finds them.
+func (f *secretFlag) read() (secret.Set, error) {
+	text, from := strings.TrimSpace(os.Getenv(secretVar)), "$"+secretVar
+	if text == "" {
+		f.file = cmp.Or(f.file, os.Getenv(secretFileVar))
+	}
+	if err := errors.Join(os.Unsetenv(secretVar), os.Unsetenv(secretFileVar)); err != nil {
+		return nil, err
+	}
+	if f.file != "" {
+		data, err := os.ReadFile(f.file)
+		if e, ok := errors.AsType[*fs.PathError](err); ok { // The path is not quoted, because it may be the secret.
+			return nil, cli.Errorf(cli.Usage, "give the path of a file that holds the secret, or the secret itself in $"+secretVar, "the file of the secret cannot be read: %w", e.Err)
+		}
+		if text, from = strings.TrimSpace(string(data)), f.file; text == "" {
+			return nil, cli.Errorf(cli.Usage, secret.Hint, "the file of the secret is empty")
+		}
+	}
+	set, err := secret.Parse(text)
+	if err != nil {
+		return nil, cli.Errorf(cli.Usage, secret.Hint, "%s: %w", from, err)
+	}
+	return set, nil
+}
+
+// path returns the file from which the secret was read, or "".
+func (f *secretFlag) path() string {
+	path, err := filepath.EvalSymlinks(f.file)
+	if err != nil || f.file == "" { // A name like /dev/stdin may lead to no path.
+		return ""
+	}
+	return path
+}

@@ -1,0 +1,86 @@
+package server
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/user/usererr"
+)
+
+// This file gives a copy without state a directory for its keys. Nothing in it must outlast the copy.
+
+const (
+	scratchPrefix = "copy-"
+	// scratchLock is locked in each scratch directory while its copy runs, and in their root while a copy makes its own.
+	scratchLock = "copy"
+	// rootTimeout is how long a copy waits for others that start at the same time.
+	rootTimeout = 30 * time.Second
+)
+
+// ScratchRoot returns the directory that has the scratch directories of this user's copies. It prefers memory.
+// Docker and Kubernetes leave /dev/shm writable under a read-only root.
+func ScratchRoot() (string, error) {
+	var failures []string
+	for _, base := range []string{"/dev/shm", os.Getenv("XDG_RUNTIME_DIR"), os.TempDir()} {
+		if _, err := os.Stat(base); err != nil {
+			continue
+		}
+		root := filepath.Join(base, fmt.Sprint("tandem-copies-", os.Geteuid()))
+		err := statedir.MakePrivate(root)
+		if err == nil {
+			_, err = statedir.Open(root)
+		}
+		if err == nil {
+			return root, nil
+		}
+		failures = append(failures, err.Error())
+	}
+	const hint = "let it write to /dev/shm, or name another directory in $XDG_RUNTIME_DIR; it need not last"
+	return "", usererr.Errorf(usererr.Failed, hint, "this copy has no place for its keys: %s", strings.Join(failures, "; "))
+}
+
+// A scratch is the directory of one copy.
+type scratch struct {
+	path string
+	lock io.Closer
+}
+
+// newScratch makes a directory in root, and removes those of dead copies. The caller must close the result.
+func newScratch(root string) (s scratch, err error) {
+	turn, err := lockIn(root).AwaitLock(rootTimeout) // Otherwise a new directory would look dead until it is locked.
+	if err != nil {
+		return s, err
+	}
+	defer turn.Close() //nolint:errcheck // Nothing was written.
+	entries, err := os.ReadDir(root)
+	if err != nil {
+		return s, err
+	}
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), scratchPrefix) {
+			continue
+		}
+		dead := scratch{path: filepath.Join(root, e.Name())}
+		if dead.lock, err = lockIn(dead.path).Lock(); err == nil {
+			_ = dead.Close() // The next copy tries again.
+		}
+	}
+	s.path = filepath.Join(root, scratchPrefix+strings.ToLower(rand.Text()[:12]))
+	if err := os.Mkdir(s.path, 0o700); err != nil {
+		return s, err
+	}
+	s.lock, err = lockIn(s.path).Lock()
+	return s, err
+}
+
+func lockIn(dir string) *statedir.File { return statedir.FileAt(filepath.Join(dir, scratchLock)) }
+
+// Close removes the directory.
+func (s scratch) Close() error { return errors.Join(os.RemoveAll(s.path), s.lock.Close()) }
