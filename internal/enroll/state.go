@@ -187,6 +187,9 @@ func (s *State) merge(other *Ledger) (Ledger, error) {
 	if err := other.check(); err != nil {
 		return Ledger{}, fmt.Errorf("the ledger of another server: %w", err)
 	}
+	if s.IsShared() { // The table of copies has the servers. Another ledger could bring back one that is gone.
+		other = withoutServers(*other)
+	}
 	return s.updateFiles(func(l *Ledger) error {
 		*l = l.merge(other, time.Now())
 		return nil

@@ -181,7 +181,7 @@ func (s *Service) shareChanges(ctx context.Context, shared map[Server][sha256.Si
 	sum := sha256.Sum256(encodeJSON(l))
 	var behind []Server
 	for _, other := range l.Others(self.Name) {
-		if shared[other] != sum {
+		if shared[other] != sum && !s.State.IsShared() { // Stateless copies read it from their database.
 			behind = append(behind, other)
 		}
 	}

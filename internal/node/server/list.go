@@ -1,11 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
@@ -35,4 +38,13 @@ func (s *Server) updateServers(ctx context.Context) error {
 		return usererr.Errorf(usererr.Usage, "give the name of a server that has stopped for good", "%w", err)
 	}
 	return err
+}
+
+// withLease gives the runs of a stateless copy the lease of an ephemeral machine, unless cfg has another. No successor
+// reports what became of them.
+func (s *Server) withLease(cfg runner.Config) runner.Config {
+	if s.stateless != nil {
+		cfg.LostAfter = cmp.Or(cfg.LostAfter, runopt.LostAfter(enroll.Policy{RemoveAfter: enroll.DefaultRemoveAfter}.Lease()))
+	}
+	return cfg
 }

@@ -134,7 +134,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 		}
 		return ready(n)
 	}
-	n, err := runner.Prepare(ctx, cfg)
+	n, err := runner.Prepare(ctx, s.withLease(cfg))
 	if err != nil {
 		return err
 	}
