@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 const (
@@ -44,13 +45,20 @@ func (c *Client) Ask(ctx context.Context, name string) (h Holding, err error) {
 }
 
 func (s *Server) answerHolder(_, reply string, name []byte) {
-	var h Holding
+	var found []Lease
 	if identity.CheckName(string(name)) == nil {
-		if found, _ := s.Leases(string(name), 1); len(found) > 0 {
-			h = Holding{found[0].Holder, found[0].Fence != 0 || time.Since(found[0].Last.At).Abs() < takeover}
-		}
+		found, _ = s.Leases(string(name), 1)
+	}
+	sendHolding(s.cfg.Bus, reply, found)
+}
+
+// sendHolding answers [Client.Ask] with the lease in found, which may be empty.
+func sendHolding(bus transport.Bus, reply string, found []Lease) {
+	var h Holding
+	if len(found) > 0 {
+		h = Holding{found[0].Holder, found[0].Fence != 0 || time.Since(found[0].Last.At).Abs() < takeover}
 	}
 	if data, err := cbor.Marshal(h); err == nil && reply != "" {
-		_ = s.cfg.Bus.Publish(reply, "", data) // The node that asks has a deadline.
+		_ = bus.Publish(reply, "", data) // The node that asks has a deadline.
 	}
 }

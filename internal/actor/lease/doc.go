@@ -65,15 +65,15 @@
 //  22. A copy takes the row from a host only after it has seen the same version, on the same run of the server, for those
 //     3 seconds and a margin for the speed of clocks. So all earlier hosts are silent by then.
 //  23. Then the wait of rule 6 begins. The row says how long the promises of its host may last, and the wait is at least
-//     that long, because copies may differ in their longest lease.
+//     that long, because copies may differ in their longest lease. After the wait, the host takes no node's word.
 //  24. A host that stops, or gives way to the copy that dispatches, answers no more. Then it frees the row, and leaves its
-//     state there: the lessees with their names, last requests and remaining time, its highest number, and the rest of
-//     its own wait. The next host goes on from that at once. In place of too many names, it leaves a wait as in rule 16.
+//     state there: the lessees with their names, last requests and remaining time, and the rest of its own wait.
+//     The next host goes on from that at once. In place of too many names, it leaves a wait as in rule 16.
 //  25. That state holds only for the next host, which removes it as it takes the row. It holds only on the run of the
 //     server that has stored it, because a failover can bring back one that was used. Otherwise rules 22 and 23 apply.
 //     The transaction that makes the keys of a new cluster leaves an empty state.
-//  26. The row has a ceiling. A host grants no number above the one that it knows to be stored, and raises it in time. A
-//     host that finds no state grants only numbers above the ceiling, and above the database's clock, in case a failover
+//  26. The row has a ceiling. A host grants no number above the one that it knows to be stored, and raises it in time. The
+//     next host grants only numbers above the ceiling, and above the database's clock, in case a failover
 //     has lost the ceiling. The clocks of the copies play no part.
 //  27. A host that hears a voter of another name grants no new name, and its wait begins again.
 //
@@ -108,5 +108,10 @@
 // fence.go has rules 7 to 10 for both sides. group.go and majority.go have rules 11 to 15 for the voter and the
 // holder, and record.go has rules 16 and 18. server.go and client.go connect the machines to a bus and a clock. list.go
 // shows operators what a voter knows, ask.go tells nodes who holds a name, and roll.go shows which registrars do not vote.
-// sim_test.go checks the promise under faults.
+//
+// host.go is the pure state machine of a copy, for rules 19 to 27. table.go describes its row, and handover.go the state
+// in that. shared.go connects it to the database, a bus and a clock; sharedlist.go and sharedroll.go show each copy what
+// the host knows, and whether it votes.
+//
+// sim_test.go and simhost_test.go check the promise under faults.
 package lease

@@ -35,6 +35,9 @@ func (v *voter) floor(now moment) uint64 {
 func (v *voter) bounds(now moment) (high, limit uint64) {
 	high = max(v.floor(now), v.high)
 	limit = max(now.micros()+fenceSlack, high+fenceStep)
+	if v.ceiling > 0 {
+		limit = v.ceiling
+	}
 	if v.latest <= limit { // Otherwise it may come from a wrong clock, and may never have had a majority.
 		high = max(high, v.latest)
 	}

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -48,6 +49,12 @@ func (s *Server) Leases(name string, limit int) (list []Lease, total int) {
 	list, total = s.voter.leases(name, limit)
 	s.mu.Unlock()
 	return first(list, limit), total
+}
+
+// List is [Server.Leases] in the form of [Shared.List]. It never fails.
+func (s *Server) List(_ context.Context, name string, limit int) (list []Lease, total int, err error) {
+	list, total = s.Leases(name, limit)
+	return list, total, nil
 }
 
 // leases returns, in any order, at least the first limit of the leases that [Server.Leases] selects.

@@ -80,6 +80,7 @@ type answer struct {
 	Limit   uint64        `cbor:"12,keyasint,omitempty"` // The highest fencing number that it would grant.
 	Clock   uint64        `cbor:"13,keyasint,omitempty"` // In microseconds; zero if it votes alone.
 	Age     time.Duration `cbor:"14,keyasint,omitempty"` // How far back it knows its grants; zero if it knows all, or votes alone.
+	Wait    time.Duration `cbor:"15,keyasint,omitempty"` // How much longer a shared voter grants no new name.
 }
 
 // isValid reports whether a voter can have sent a.

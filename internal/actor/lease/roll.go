@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/link/finding"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 const (
@@ -39,11 +40,15 @@ type heard struct {
 func (s *Server) callRoll() {
 	isDue := false
 	s.do(func(now moment) { isDue = s.roll.update(now.since, &s.voter.group) })
-	if !isDue {
-		return
+	if isDue {
+		askVoters(s.cfg.Bus, s.cfg.Realm, s.roll.id)
 	}
-	if data, err := cbor.Marshal(request{Node: identity.NodeID{Name: "registrar", UUID: s.roll.id}}); err == nil {
-		_ = s.cfg.Bus.Publish(searchSubject(s.cfg.Realm), "", data) // It is repeated.
+}
+
+// askVoters lets all voters introduce themselves to the inbox of id.
+func askVoters(bus transport.Bus, realm string, id identity.UUID) {
+	if data, err := cbor.Marshal(request{Node: identity.NodeID{Name: "registrar", UUID: id}}); err == nil {
+		_ = bus.Publish(searchSubject(realm), "", data) // It is repeated.
 	}
 }
 

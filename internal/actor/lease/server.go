@@ -118,16 +118,20 @@ func (s *Server) IsStarting() bool {
 }
 
 func (s *Server) receive(subject, _ string, data []byte) {
+	if r, ok := decodeRequest(s.cfg.Realm, s.cfg.Name, subject, data); ok {
+		s.do(func(now moment) { s.voter.handle(now, r) })
+	}
+}
+
+// decodeRequest returns the request in a message, or false unless it is a valid one for that voter.
+func decodeRequest(realm, voter, subject string, data []byte) (*request, bool) {
 	var r request
 	if cbor.Unmarshal(data, &r) != nil {
-		return
+		return nil, false
 	}
 	// A request that names a voter can change leases, so its subject must prove which node has sent it.
-	isMisaddressed := r.Voter != "" && (r.Voter != s.cfg.Name || subject != requestSubject(s.cfg.Realm, r.Node.UUID.String()))
-	if isMisaddressed || !r.isValid() {
-		return
-	}
-	s.do(func(now moment) { s.voter.handle(now, &r) })
+	isMisaddressed := r.Voter != "" && (r.Voter != voter || subject != requestSubject(realm, r.Node.UUID.String()))
+	return &r, !isMisaddressed && r.isValid()
 }
 
 func (s *Server) tick() {
@@ -148,13 +152,13 @@ func (s *Server) do(f func(moment)) {
 	f(moment{now.Sub(s.start), now})
 	letters := s.voter.letters()
 	s.mu.Unlock()
-	for _, l := range letters {
-		s.send(l)
-	}
+	send(s.cfg.Bus, letters)
 }
 
-func (s *Server) send(l letter) {
-	if data, err := cbor.Marshal(l.answer); err == nil {
-		_ = s.cfg.Bus.Publish(inbox(l.to), "", data) // Nodes repeat what is not answered.
+func send(bus transport.Bus, letters []letter) {
+	for _, l := range letters {
+		if data, err := cbor.Marshal(l.answer); err == nil {
+			_ = bus.Publish(inbox(l.to), "", data) // Nodes repeat what is not answered.
+		}
 	}
 }

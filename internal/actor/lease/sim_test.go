@@ -25,6 +25,7 @@ type simulation struct {
 	terms    int
 	failure  error
 	sabotage sabotage
+	deliver  func(*simNode, request) // Takes a request to the voters.
 	setting
 }
 
@@ -106,26 +107,19 @@ type simTerm struct {
 	isReplaced bool
 }
 
-const (
-	simTime   = 150 * time.Second
-	simMargin = MaxMargin
-)
+const simTime = 150 * time.Second
 
 var simNames = []string{"a", "b"}
 
 func simulate(seed uint64, set setting, sab sabotage) (terms int, err error) {
-	s := &simulation{Rand: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]*machine]bool{}, last: map[string]*simTerm{}, sabotage: sab, setting: set}
-	s.loss = []float64{0, 0.05, 0.3}[s.IntN(3)]
+	s := newSimulation(seed)
+	s.setting, s.sabotage = set, sab
+	s.deliver = s.request
 	for range set.count {
 		s.addVoter(set.count)
 	}
-	for i := range 3 {
-		id := identity.NodeID{Name: fmt.Sprint(i), UUID: identity.UUID{byte(i + 1)}}
-		n := &simNode{machine: s.newMachine(), holder: newHolder(id, Default, simMargin), terms: map[*term]*simTerm{}}
-		s.nodes = append(s.nodes, n)
-		for _, name := range simNames {
-			s.want(n, name)
-		}
+	for range 3 {
+		s.addNode(Default, MaxMargin)
 	}
 	s.fault()
 	if set.stops {
@@ -136,12 +130,31 @@ func simulate(seed uint64, set setting, sab sabotage) (terms int, err error) {
 		end *= 2
 		s.after(20*time.Second, s.regroup)
 	}
+	s.runUntil(end)
+	return s.terms, s.failure
+}
+
+func newSimulation(seed uint64) *simulation {
+	s := &simulation{Rand: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]*machine]bool{}, last: map[string]*simTerm{}}
+	s.loss = []float64{0, 0.05, 0.3}[s.IntN(3)]
+	return s
+}
+
+func (s *simulation) addNode(lease, margin time.Duration) {
+	id := identity.NodeID{Name: fmt.Sprint(len(s.nodes)), UUID: identity.UUID{byte(len(s.nodes) + 1)}}
+	n := &simNode{machine: s.newMachine(), holder: newHolder(id, lease, margin), terms: map[*term]*simTerm{}}
+	s.nodes = append(s.nodes, n)
+	for _, name := range simNames {
+		s.want(n, name)
+	}
+}
+
+func (s *simulation) runUntil(end time.Duration) {
 	for s.failure == nil && s.now < end {
 		e := s.events[len(s.events)-1]
 		s.events, s.now = s.events[:len(s.events)-1], e.at
 		e.do()
 	}
-	return s.terms, s.failure
 }
 
 func (s *simulation) newMachine() machine { return machine{speed: []float64{0.99, 1, 1.01}[s.IntN(3)]} }
@@ -276,7 +289,7 @@ func (s *simulation) step(n *simNode, input func(now time.Duration)) {
 		}
 	}
 	for _, r := range requests {
-		s.request(n, r)
+		s.deliver(n, r)
 	}
 	if next := n.next(); next != never && (next < n.timer || n.timer <= now) {
 		n.timer = next
@@ -338,7 +351,7 @@ func (s *simulation) changed(t *simTerm) {
 		}
 		end(s.upTo(longest))
 	case lost:
-		end(simMargin)
+		end(n.margin)
 	default:
 		delete(n.terms, t.term)
 		s.want(n, t.name)
@@ -352,7 +365,7 @@ func (s *simulation) begin(t *simTerm) {
 		if old.state == holding {
 			old.ends = old.node.extend(old.term)
 		}
-		if old.state != released && old.node.clock(s.now) < old.ends+simMargin {
+		if old.state != released && old.node.clock(s.now) < old.ends+old.node.margin {
 			s.fail("node %v begins a term of %s while that of node %v may run", t.node.node, t.name, old.node.node)
 		}
 		if t.fence <= old.fence {

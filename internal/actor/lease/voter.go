@@ -40,6 +40,7 @@ type voter struct {
 	forgotten uint64 // No fencing number of a name that it has forgotten was higher.
 	high      uint64 // No fencing number in an entry's high was higher.
 	latest    uint64 // The fencing number that it has granted last.
+	ceiling   uint64 // Of a shared voter: it grants no higher number (rule 26). Otherwise zero.
 
 	lessees map[identity.UUID]*lessee
 	names   map[string]*entry
@@ -169,6 +170,9 @@ func (v *voter) claim(now moment, s *lessee, c claim) (against vote, ok bool) {
 		e = &entry{Lease: Lease{Name: c.Name}, high: v.forgotten}
 	}
 	_, limit := v.bounds(now)
+	if v.ceiling > 0 && now.since >= v.ready { // A shared voter knows all terms by then (rule 23).
+		c.Held = false
+	}
 	switch {
 	case e.owner == s && e.Fence == c.Fence: // The answer was lost.
 		return vote{}, true

@@ -26,6 +26,7 @@ var causesOf = map[finding.Code][]finding.Code{
 	finding.OldTables:       {finding.Database},
 	finding.UnknownLeader:   {finding.Down},
 	finding.WithoutDatabase: {finding.Database},
+	finding.WithoutVoter:    {finding.Database},
 	finding.CannotServe:     {finding.NoMajority, finding.Database, finding.Split},
 	finding.NoQueue: {
 		finding.NoMajority, finding.Database, finding.CannotServe, finding.Split, finding.Isolated, finding.Disk, finding.File, finding.Unwritten,

@@ -42,6 +42,7 @@ const (
 	UnknownLeader   Code = "unknown-leader"
 	WithoutDatabase Code = "without-database"
 	CannotServe     Code = "cannot-serve"
+	WithoutVoter    Code = "without-voter"
 	NoQueue         Code = "no-queue"
 )
 

@@ -60,6 +60,9 @@ func (r *registrar) startHistory() (err error) {
 	if err != nil {
 		return err
 	}
+	if err := r.shareVoter(database); err != nil {
+		return err
+	}
 	return r.history.Serve(r.journal)
 }
 

@@ -121,8 +121,9 @@ type registrar struct {
 	ring         *discovery.Ring
 	ringID       identity.UUID
 	discovery    *discovery.Registrar
-	started      time.Time // of discovery; unlike the time in its status, this one is monotonic
-	voter        *lease.Server
+	started      time.Time       // of discovery; unlike the time in its status, this one is monotonic
+	voter        *lease.Server   // nil if the registrar is stateless
+	shared       *sharedVoter    // nil unless it is
 	staying      *staying.Server // nil without Config.Server
 	copies       *copyKeeper     // nil without Config.IsStateless
 	mesh         mesh
@@ -230,7 +231,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 	r.node = &sharedNode{start: r.nodeStarter(url), log: r.cfg.Logger}
 	links := r.cfg.dashboardAddress(r.listener.Addr().String(), r.discovery.GossipAddr(), r.keys.tlsFiles().Server() != nil)
 	r.http = httpapi.NewServer(httpapi.Config{
-		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, DeclareDead: r.history.DeclareDead, Voter: r.voter, TraceURL: r.cfg.TraceURL, Cancel: r.canceller(), DrainNode: r.drainer(), ReadOnly: !r.cfg.Actions,
+		Registrar: r.discovery, Journal: r.journal, Runs: r.history, History: r.history, DeclareDead: r.history.DeclareDead, Voter: r.vote(), TraceURL: r.cfg.TraceURL, Cancel: r.canceller(), DrainNode: r.drainer(), ReadOnly: !r.cfg.Actions,
 		Tokens: r.keys.apiTokens(), Sessions: r.keys.dashboardSessions(), Public: !address.IsLoopback(r.listener.Addr().String()),
 		Ring: r.ring.Members, Ready: r.isServing, Probe: r.probe, Certificate: r.certificates, Version: r.cfg.Version, Logger: r.cfg.Logger,
 		Links: links, Trouble: r.cfg.Fitness.Trouble, RegistryTroubles: r.registryTroubles,

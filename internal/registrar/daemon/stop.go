@@ -35,6 +35,9 @@ func (r *registrar) parts() (parts []part) {
 	if r.node != nil {
 		parts = append(parts, part{"node of the dashboard", func(context.Context) error { r.node.close(); return nil }})
 	}
+	if r.shared != nil {
+		parts = append(parts, part{"voter", r.shared.close})
+	}
 	if r.data != nil {
 		parts = append(parts, part{"nats service", r.closeService})
 	}

@@ -1,17 +1,24 @@
 package daemon
 
 import (
+	"context"
 	"encoding/json"
 	"log/slog"
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/registrar/history"
+	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 )
 
 // startVoter lets the registrar vote on leases. An actor of which only one instance may run holds its name by a lease
 // from a majority of registrars. The callback supplies the current members and the expected size of the cluster, both
 // of which can change.
 func (r *registrar) startVoter() (err error) {
+	if r.cfg.IsStateless { // It needs the database; see shareVoter.
+		return nil
+	}
 	// Fresh says that the cluster is new, so the voter need not wait for earlier leases to expire. Joins says that it
 	// was told of other registrars, so it is not alone even if none answers.
 	cfg := lease.ServerConfig{
@@ -26,6 +33,49 @@ func (r *registrar) startVoter() (err error) {
 	r.record = nil // Even a voter that fails to start may have answered.
 	r.voter, err = lease.Serve(cfg)
 	return err
+}
+
+// A sharedVoter is the part of a stateless registrar in the voter that all of them share.
+type sharedVoter struct {
+	*lease.Shared
+	table *postgres.VoterTable
+}
+
+// shareVoter lets a stateless registrar take part in the voter of its database.
+func (r *registrar) shareVoter(database history.Database) error {
+	store, ok := database.(*postgres.Store)
+	if !ok || !r.cfg.IsStateless {
+		return nil
+	}
+	table := store.VoterTable()
+	shared, err := lease.Share(lease.SharedConfig{
+		Bus: r.bus, Realm: r.cfg.Realm, Name: r.cfg.Name, Table: table, MaxLease: r.cfg.MaxLease, Logger: r.cfg.Logger,
+		MayHost: func() bool { return r.copies.checkJoined() == nil },
+	})
+	if err == nil {
+		r.shared = &sharedVoter{shared, table}
+	}
+	return err
+}
+
+// close hands the leases over, if this registrar has them. The database must still be open.
+func (v *sharedVoter) close(ctx context.Context) error {
+	v.Close(ctx)
+	v.table.Close()
+	return nil
+}
+
+// A vote is the part of a registrar in the vote on leases.
+type vote interface {
+	httpapi.Voter
+	IsStarting() bool
+}
+
+func (r *registrar) vote() vote {
+	if r.shared != nil {
+		return r.shared
+	}
+	return r.voter
 }
 
 // stopVoter ends the voting, and keeps the voter's record for the next start.
@@ -65,14 +115,15 @@ func decodeRecord(note []byte) *lease.Record {
 type Votes struct {
 	// OnStore reports whether the registrar has copied the store, or needs no copy.
 	OnStore func() bool
-	// OnNames reports whether the registrar grants new names, which entities need to start.
+	// OnNames reports whether the registrar grants new names, which entities need to start. For a stateless one, it
+	// reports that of the copy that votes.
 	OnNames func() bool
 }
 
 func (r *registrar) votes() Votes {
 	return Votes{
 		OnStore: func() bool { return r.cfg.Database != nil || !r.history.Replication().Of(r.cfg.Name).IsJoining },
-		OnNames: func() bool { return !r.voter.IsStarting() },
+		OnNames: func() bool { return !r.vote().IsStarting() },
 	}
 }
 

@@ -106,7 +106,7 @@ func (s *Server) register(api huma.API) {
 	huma.Register(api, s.listOperation(api), s.listActors)
 	huma.Register(api, readOperation("get-actor", "/v1/actors/{uuid}", "Show an actor", http.StatusNotFound), s.getActor)
 	huma.Register(api, readOperation("list-nodes", "/v1/nodes", "List nodes"), s.listNodes)
-	huma.Register(api, readOperation("list-leases", "/v1/leases", "List who holds the names of singletons and entities"), s.listLeases)
+	huma.Register(api, readOperation("list-leases", "/v1/leases", "List who holds the names of singletons and entities", http.StatusServiceUnavailable), s.listLeases)
 	huma.Register(api, readOperation("list-registrars", "/v1/registrars", "List registrars"), s.listRegistrars)
 	huma.Register(api, readOperation("get-status", "/v1/status", "Show the state of the registrar"), s.getStatus)
 	huma.Register(api, readOperation("get-reach", "/v1/reach", "Try the ports of the other registrars", http.StatusServiceUnavailable), s.getReach)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/finding"
@@ -65,7 +64,7 @@ type Config struct {
 	// Ring returns the processes in the ring, by which the dashboard tells nodes from clients. It may be nil.
 	Ring func() []discovery.RingMember
 	// Voter has the leases that /v1/leases shows, and says which registrars do not vote. If nil, there are none.
-	Voter *lease.Server
+	Voter Voter
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, answers
 	// have no links to traces.
 	TraceURL string

@@ -30,6 +30,7 @@
 // and write.go empties the outbox. find.go reads, leader_term.go serves the queue and keys.go its keys, prune.go
 // applies the limits, and transfer.go has backups and imports. copies.go lists the stateless copies, and
 // copies_pool.go saves their connections.
+// voter.go has the row that says which copy without state votes on leases.
 //
 // [Open] starts a goroutine for each of: watching, following the URL, writing, pruning and indexing.
 // [Store.Close] waits for them. A leader term has one more, which renews it.

@@ -262,7 +262,8 @@ const endFrozen = `
 SELECT pg_terminate_backend(pid) FROM pg_stat_activity
 WHERE application_name = '` + registrarName + `' AND usename = session_user AND datname = current_database()
 	AND wait_event_type = 'Client' AND backend_xid IS NOT NULL AND xact_start < clock_timestamp() - interval '1s'
-	AND pid IN (SELECT pid FROM pg_locks WHERE relation IN ('tandem_entries'::regclass, 'tandem_term'::regclass, 'tandem_meta'::regclass, to_regclass('tandem_shared')))`
+	AND pid IN (SELECT pid FROM pg_locks WHERE relation IN ('tandem_entries'::regclass, 'tandem_term'::regclass, 'tandem_meta'::regclass,
+		to_regclass('tandem_shared'), to_regclass('tandem_voter')))`
 
 // retryOnLockError retries statement after lock timeouts and deadlocks, until ctx is done. Before each retry, it
 // terminates the sessions of registrars that froze while holding locks, which would block all others.

@@ -142,7 +142,11 @@ func (c Claim) apply(ctx context.Context, tx executor) error {
 			return err
 		}
 	}
-	return nil
+	if !c.IsNew {
+		return nil
+	}
+	_, err := tx.Exec(ctx, foundVoter)
+	return err
 }
 
 // MayPass reports whether err says that the database is away or busy. Otherwise a further try would fail, too.

@@ -18,10 +18,15 @@ CREATE TABLE IF NOT EXISTS tandem_copies (
 	renewed timestamptz NOT NULL
 );
 
--- Which copy votes on leases. There is one row.
+-- Which copy votes on leases; see package lease. There is one row.
 CREATE TABLE IF NOT EXISTS tandem_voter (
 	one     boolean PRIMARY KEY DEFAULT true CHECK (one),
-	id      uuid NOT NULL, -- It is new each time that a copy takes over.
-	renewed timestamptz NOT NULL
+	version bigint NOT NULL DEFAULT 0, -- It grows with each write.
+	host    bigint NOT NULL DEFAULT 0, -- It is new each time that a copy takes the row, and zero if that is free.
+	name    text NOT NULL DEFAULT '', -- Of the copy that has written the row.
+	promise interval NOT NULL DEFAULT '0', -- How long leases may last after the host's last answer.
+	ceiling bigint NOT NULL DEFAULT 0, -- No fencing number was higher.
+	state   bytea, -- What a host has left for the next one.
+	server  text NOT NULL DEFAULT '' -- The run of PostgreSQL that has stored the row.
 );
-INSERT INTO tandem_voter (id, renewed) VALUES (gen_random_uuid(), '-infinity') ON CONFLICT DO NOTHING;
+INSERT INTO tandem_voter DEFAULT VALUES ON CONFLICT DO NOTHING;
