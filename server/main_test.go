@@ -41,8 +41,8 @@ func TestMain(m *testing.M) {
 
 // setup spawns an actor that greets Ann only when its node drains, and nobody else.
 func setup(ctx context.Context, node *cluster.Node) error {
-	if os.Getenv("TANDEM_JOIN_TOKEN") != "" {
-		return errors.New("child processes would inherit the token")
+	if os.Getenv("TANDEM_JOIN_TOKEN") != "" || os.Getenv("TANDEM_SECRET") != "" {
+		return errors.New("child processes would inherit the token or the secret")
 	}
 	_, err := node.Spawn(ctx, "late", Greet.Serve(func(ctx context.Context, name string) (string, error) {
 		slog.InfoContext(ctx, "begun")

@@ -67,8 +67,8 @@ import (
 //
 // For each of cfg.Logger, cfg.TracerProvider and cfg.MeterProvider that is nil, Main sets one up from the environment, and
 // makes it the default of the process. With a MeterProvider of your own, there is no /metrics. Main flushes your
-// providers at the stop. It calls [cluster.RunChild], and reads no flags. It removes TANDEM_JOIN_TOKEN and TANDEM_DATABASE
-// from the environment, so that child processes do not inherit them.
+// providers at the stop. It calls [cluster.RunChild], and reads no flags. It removes TANDEM_JOIN_TOKEN, TANDEM_DATABASE
+// and TANDEM_SECRET[_FILE] from the environment, so that child processes do not inherit them.
 //
 // If cfg.OpenTimeout is zero, calls wait for an endpoint to start as long as those of a gateway, because a pool may be busy.
 func Main(cfg cluster.Config, setup func(ctx context.Context, node *cluster.Node) error) {

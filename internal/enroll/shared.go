@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -56,6 +57,7 @@ func (s *State) Content() (data []byte, err error) {
 	_, err = s.updateFiles(func(l *Ledger) error {
 		c, err := s.readContent(l)
 		if err == nil {
+			c.Files[keys.IDFile] = cmp.Or(c.Files[keys.IDFile], rand.Text()+"\n") // A backup has none.
 			c.Names, err = s.names()
 		}
 		data = c.encode()
@@ -137,8 +139,9 @@ func (s *State) storing(change func(*Ledger) error) func(*Ledger) error {
 // shareName makes the certificates of all copies valid for host, unless that is an address of this one.
 func (s *State) shareName(host string) error {
 	ip, _ := netip.ParseAddr(host) // A name yields none of the addresses.
+	isOwn := host == HostName() || slices.Contains(OwnAddresses(), ip)
 	names, err := s.names()
-	if err != nil || slices.Contains(names, host) || host == HostName() || slices.Contains(OwnAddresses(), ip) {
+	if err != nil || isOwn || slices.Contains(names, host) {
 		return err
 	}
 	_, err = s.updateFiles(func(l *Ledger) error { return s.exchange(context.Background(), l, host) })
@@ -213,7 +216,8 @@ func (m *mirror) load(ctx context.Context) error {
 	}
 	// The vault counts that as read, so a write would replace what this release does not understand.
 	c, err := parseContent(data)
-	if m.unreadable = err; err == nil {
+	m.unreadable = err
+	if err == nil {
 		m.stored, m.isAhead = c, true
 	}
 	return err

@@ -56,6 +56,7 @@ func (c *content) with(own *content, base map[string]string, now time.Time) cont
 			next.Files[name] = text
 		}
 	}
+	next.Files[keys.Tokens] = handwritten(next.Files[keys.Tokens], &next.Ledger) // No such line may outlast a revocation.
 	for _, name := range own.Names {
 		next.Names = withName(next.Names, name)
 	}

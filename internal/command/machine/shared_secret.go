@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
+	"github.com/tandem-actors/tandem/internal/user/nodeenv"
 )
 
 const (
@@ -34,7 +35,7 @@ func (f *secretFlag) read() (secret.Set, error) {
 	if text == "" {
 		f.file = cmp.Or(f.file, os.Getenv(secretFileVar))
 	}
-	if err := errors.Join(os.Unsetenv(secretVar), os.Unsetenv(secretFileVar)); err != nil {
+	if err := nodeenv.WithholdSecret(); err != nil {
 		return nil, err
 	}
 	if f.file != "" {
@@ -42,7 +43,8 @@ func (f *secretFlag) read() (secret.Set, error) {
 		if e, ok := errors.AsType[*fs.PathError](err); ok { // The path is not quoted, because it may be the secret.
 			return nil, cli.Errorf(cli.Usage, "give the path of a file that holds the secret, or the secret itself in $"+secretVar, "the file of the secret cannot be read: %w", e.Err)
 		}
-		if text, from = strings.TrimSpace(string(data)), f.file; text == "" {
+		text, from = strings.TrimSpace(string(data)), f.file
+		if text == "" {
 			return nil, cli.Errorf(cli.Usage, secret.Hint, "the file of the secret is empty")
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/process/memlimit"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
+	"github.com/tandem-actors/tandem/internal/user/nodeenv"
 )
 
 // A Launcher fills the [runner.Config] of a command's node from flags, variables and the settings file. It also gives the
@@ -108,6 +109,9 @@ func (l *Launcher) Run(ctx context.Context, stderr io.Writer, run func(context.C
 	l.Abort = cli.Abort(ctx)
 	// Apps must not inherit what systemd or a parent has passed to this process, so take that before they are imported.
 	l.Systemd = drain.TakeSystemd()
+	if err := nodeenv.WithholdSecret(); err != nil { // It may be there for a login.
+		return err
+	}
 	if l.child {
 		if err := l.becomeChild(); err != nil {
 			return err

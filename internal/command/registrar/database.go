@@ -203,7 +203,8 @@ restart. Queued runs are on hold until "tandem queue release" lets them begin.`,
 	a := &asker{cmd: cmd, out: cli.AddOutput(cmd)}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		fingerprint := strings.ToLower(args[0])
-		if raw, err := hex.DecodeString(fingerprint); (err != nil || len(raw) != 4) && fingerprint != postgres.NoKeys && fingerprint != postgres.NewCopies {
+		isWord := fingerprint == postgres.NoKeys || fingerprint == postgres.NewCopies
+		if raw, err := hex.DecodeString(fingerprint); (err != nil || len(raw) != 4) && !isWord {
 			return cli.Errorf(cli.Usage, "copy it from the log of the registrar that is refused", "a fingerprint has eight hex digits, or is %s or %s", postgres.NoKeys, postgres.NewCopies)
 		}
 		address, err := database.required()

@@ -36,7 +36,8 @@ themselves.
   tandem keys rotate --step drop DIR   remove the first key
 
 If all processes read the same directory, "tandem keys rotate DIR" does all
-of this.`,
+of this. So it does for copies without state: DIR is then the path in the line
+"keys are open" of one copy's log.`,
 		Example: `  tandem keys new keys
   tandem registrar start --keys keys --http 0.0.0.0:8400 --gossip 0.0.0.0:7946 --nats-listen 0.0.0.0:4222
   kubectl create secret generic tandem-keys --from-file keys`,

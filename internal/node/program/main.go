@@ -20,6 +20,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/process/stopsignal"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
+	"github.com/tandem-actors/tandem/internal/user/nodeenv"
 )
 
 // abortTimeout is how long the process may live after a second signal.
@@ -72,8 +73,7 @@ func (p Program) runProcess() error {
 	otelsetup.ReportStart()
 	WarnOfIgnored(p.Node.Logger, os.Getenv, p.IsServer)
 	// The Config has these secrets, and the program's child processes must not inherit them.
-	if err := errors.Join(os.Unsetenv("TANDEM_JOIN_TOKEN"), os.Unsetenv("TANDEM_DATABASE"),
-		os.Unsetenv("TANDEM_SECRET"), os.Unsetenv("TANDEM_SECRET_FILE")); err != nil {
+	if err := errors.Join(os.Unsetenv("TANDEM_JOIN_TOKEN"), os.Unsetenv("TANDEM_DATABASE"), nodeenv.WithholdSecret()); err != nil {
 		return err
 	}
 

@@ -30,6 +30,8 @@ type Notes struct {
 	IsOff bool
 	// ClusterDir is a state directory that belongs to one cluster. Several nodes may share it.
 	ClusterDir string
+	// Root has a directory for each Key. They are for a node whose name and state directory do not last.
+	Root, Key string
 	// TempDir is shared by the nodes of a cluster that stores nothing.
 	TempDir string
 	// IgnoresName is for a node whose name differs at each start. It would otherwise not find its earlier notes.
@@ -58,6 +60,11 @@ func (c *Config) notesConfig() (cfg notes.Config, err error) {
 	case c.Notes.ClusterDir != "":
 		cfg.Path = filepath.Join(c.Notes.ClusterDir, NotesDir)
 		return cfg, nil
+	case c.Notes.Root != "":
+		cfg.Path, err = notes.DefaultPath(c.Notes.Root, c.Notes.Key)
+		cfg.Cluster = c.Name // The node does not know its cluster yet, so all other notes may be of another.
+		cfg.IsDefault = true
+		return cfg, err
 	case c.Notes.TempDir != "":
 		cfg.Path = c.Notes.TempDir
 		cfg.IsDefault = true

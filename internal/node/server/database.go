@@ -39,7 +39,7 @@ func (s *Server) checkDatabase(ctx context.Context, state *enroll.State) error {
 // awaitRefusal repeats checkDatabase until that fails, or ctx is done. The database may have been away, or another
 // cluster may take it first.
 func (s *Server) awaitRefusal(ctx context.Context) error {
-	for s.stateless == nil && s.cfg.Registrar.Database != nil && sleep.For(ctx, refusalPause) == nil {
+	for s.cfg.Registrar.Database != nil && sleep.For(ctx, refusalPause) == nil {
 		if err := s.checkDatabase(ctx, s.service.State); err != nil {
 			return err
 		}

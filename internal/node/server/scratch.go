@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,6 +19,8 @@ import (
 
 const (
 	scratchPrefix = "copy-"
+	// notesDir is beside the scratch directories. By its notes, the next copy on this machine kills the jobs of a dead one.
+	notesDir = "notes"
 	// scratchLock is locked in each scratch directory while its copy runs, and in their root while a copy makes its own.
 	scratchLock = "copy"
 	// rootTimeout is how long a copy waits for others that start at the same time.
@@ -81,6 +84,14 @@ func newScratch(root string) (s scratch, err error) {
 }
 
 func lockIn(dir string) *statedir.File { return statedir.FileAt(filepath.Join(dir, scratchLock)) }
+
+// check returns an error if somebody has removed the directory, as systemd may do when its user logs out.
+func (s scratch) check() error {
+	if _, err := os.Stat(s.path); errors.Is(err, fs.ErrNotExist) {
+		return usererr.Errorf(usererr.Failed, "start it again; if systemd has done that, set RemoveIPC=no", "this copy has lost %s, which had its keys", s.path)
+	}
+	return nil
+}
 
 // Close removes the directory.
 func (s scratch) Close() error { return errors.Join(os.RemoveAll(s.path), s.lock.Close()) }

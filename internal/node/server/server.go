@@ -82,6 +82,9 @@ func (s *Server) Configure(cfg *runner.Config) {
 	cfg.Name = enroll.Server{Name: s.cfg.Registrar.Name}.Node() // Its own name lets the machine join the cluster, too.
 	cfg.StateDir = filepath.Join(s.cfg.StateDir, "node")
 	cfg.Notes = runner.Notes{ClusterDir: cfg.StateDir}
+	if s.stateless != nil {
+		cfg.Notes = runner.Notes{Root: filepath.Join(filepath.Dir(s.cfg.StateDir), notesDir), Key: s.cfg.Registrar.Database.Tables()}
+	}
 	cfg.Ring = ""
 	if port, lacksHost := strings.CutPrefix(cfg.Direct, ":"); lacksHost {
 		cfg.Direct = net.JoinHostPort(s.directHost(), port)
@@ -146,11 +149,10 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	}
 	var refusal error
 	s.wg.Go(func() {
-		if refusal = s.awaitRefusal(starting); refusal != nil {
+		if refusal = s.keepKeys(serving, starting); refusal != nil {
 			stopNode(refusal)
 		}
 	})
-	s.keepStateless(serving)
 	select {
 	case <-s.startRegistrar(serving, stopNode):
 		_, addr, _ := strings.Cut(s.registrar.NATSURL, "://")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll"
-	"github.com/tandem-actors/tandem/internal/enroll/vault"
+	"github.com/tandem-actors/tandem/internal/node/server/vault"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
@@ -44,7 +44,8 @@ func (c *Config) completeStateless() error {
 		return usererr.Errorf(usererr.Usage, hint, "with a secret and a database, the keys are in the database")
 	}
 	// These tend to stay in the settings after a move. The database says which copies there are.
-	c.Join, c.Token, c.Forget, c.Fleet.Peers, r.Voters = "", "", nil, "", 0
+	c.Join, c.Token = "", ""
+	c.Fleet.Peers, r.Voters = "", 0
 	r.IsStateless = true
 	r.Name += "-" + strings.ToLower(rand.Text()[:6])
 	return nil
@@ -88,12 +89,20 @@ func (c *stateless) Close() (err error) {
 	return errors.Join(err, c.scratch.Close())
 }
 
-// keepStateless starts the goroutines that keep a copy without state in step with its database, until ctx is done.
-func (s *Server) keepStateless(ctx context.Context) {
-	if s.stateless != nil {
-		s.wg.Go(func() { s.stateless.vault.Keep(ctx) })
-		s.wg.Go(func() { s.service.KeepShared(ctx, s.cfg.Registrar.Advertise) })
+// keepKeys returns why the server cannot go on with its keys, or nil once that need not be watched any more. A copy
+// without state stays in step with its database until serving is done. Another server asks it until starting is done.
+func (s *Server) keepKeys(serving, starting context.Context) error {
+	if s.stateless == nil {
+		return s.awaitRefusal(starting)
 	}
+	s.wg.Go(func() { s.stateless.vault.Keep(serving) })
+	s.wg.Go(func() { s.service.KeepShared(serving, s.cfg.Registrar.Advertise) })
+	for sleep.For(serving, time.Second) == nil {
+		if err := s.stateless.scratch.check(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // open fills the scratch directory from the database. It waits while that is away.

@@ -77,3 +77,8 @@ func Secret(name string) (string, error) {
 	}
 	return secret, nil
 }
+
+// WithholdSecret removes the secret of equal copies from the environment. It would make any child process an admin.
+func WithholdSecret() error {
+	return errors.Join(os.Unsetenv("TANDEM_SECRET"), os.Unsetenv("TANDEM_SECRET_FILE"))
+}

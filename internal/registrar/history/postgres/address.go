@@ -117,6 +117,12 @@ func (a *Address) fresh() *pgx.ConnConfig {
 	return a.url.Load().cfg.Copy()
 }
 
+// Tables returns a text that also differs between the schemas of one database. It has no password.
+func (a *Address) Tables() string {
+	cfg := a.url.Load().cfg
+	return fmt.Sprintln(a, cfg.User, cfg.RuntimeParams["options"], cfg.RuntimeParams["search_path"])
+}
+
 // String returns the host, the port and the name of the database.
 func (a *Address) String() string {
 	cfg := a.url.Load().cfg
