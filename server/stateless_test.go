@@ -73,7 +73,7 @@ func TestStart_copiesTakeOverADirectoryAndChangeTheirSecret(t *testing.T) {
 func TestStart_aCopySaysThatItWaitsForItsDatabase(t *testing.T) {
 	t.Parallel()
 	url, proxy := pgtest.Proxy(t, pgtest.URL(t))
-	proxy.Close()
+	proxy.Cut()
 	var log testkit.Log
 	ctx, stop := context.WithCancel(t.Context())
 	failure := make(chan error, 1)

@@ -76,7 +76,7 @@ func TestMayPass_onlyWhileTheDatabaseIsAway(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	proxied, proxy := pgtest.Proxy(t, url)
-	proxy.Close()
+	proxy.Cut()
 	if err := openShared(t, proxied).Migrate(t.Context()); err == nil || !MayPass(err) {
 		t.Errorf("a start would not wait after %v", err)
 	}
