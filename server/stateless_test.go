@@ -72,8 +72,7 @@ func TestStart_copiesTakeOverADirectoryAndChangeTheirSecret(t *testing.T) {
 
 func TestStart_aCopySaysThatItWaitsForItsDatabase(t *testing.T) {
 	t.Parallel()
-	url, proxy := pgtest.Proxy(t, pgtest.URL(t))
-	proxy.Cut()
+	url := "postgres:///tandem?host=" + t.TempDir() // It has no socket.
 	var log testkit.Log
 	ctx, stop := context.WithCancel(t.Context())
 	failure := make(chan error, 1)

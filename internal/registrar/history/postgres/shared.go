@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"math"
@@ -154,6 +155,9 @@ func MayPass(err error) bool {
 	if code := codeOf(err); code != "" {
 		// The connection, a standby, a deadlock, resources, a lock, a start or stop, and the system.
 		return slices.ContainsFunc([]string{"08", "25", "40", "53", "55", "57", "58"}, func(class string) bool { return strings.HasPrefix(code, class) })
+	}
+	if errors.As(err, new(*tls.CertificateVerificationError)) {
+		return false
 	}
 	return errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(net.Error)) || errors.As(err, new(*blockedError)) ||
 		errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || pgconn.SafeToRetry(err)

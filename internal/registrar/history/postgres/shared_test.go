@@ -75,9 +75,8 @@ func TestClaim_P7_keepsOtherRegistrarsOutOfMovedTables(t *testing.T) {
 func TestMayPass_onlyWhileTheDatabaseIsAway(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
-	proxied, proxy := pgtest.Proxy(t, url)
-	proxy.Cut()
-	if err := openShared(t, proxied).Migrate(t.Context()); err == nil || !MayPass(err) {
+	away := "postgres:///tandem?host=" + t.TempDir() // It has no socket.
+	if err := openShared(t, away).Migrate(t.Context()); err == nil || !MayPass(err) {
 		t.Errorf("a start would not wait after %v", err)
 	}
 	if err := openShared(t, url+"&password=wrong").Migrate(t.Context()); err == nil || MayPass(err) {
