@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/program"
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	nodeserver "github.com/tandem-actors/tandem/internal/node/server"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/user/nodeenv"
@@ -46,6 +47,14 @@ type Config struct {
 	// the old one.
 	Secret string
 
+	// Peers says where all copies with a Secret and without a Database are, including this one. It has the host:port of
+	// each, with commas between them, or one name that resolves to all. The default port is that of Listen. The copies
+	// found their cluster once all of them run, and one that has lost its Dir joins the others again.
+	Peers string
+
+	// Voters is the number of those copies. If zero, it is the number of addresses in Peers. One name needs it.
+	Voters int
+
 	// Database is the URL of a PostgreSQL database, for all servers and at each start. If empty, the store is in Dir.
 	Database string
 
@@ -74,6 +83,8 @@ type Config struct {
 //	TANDEM_JOIN               Join
 //	TANDEM_JOIN_TOKEN[_FILE]  Token
 //	TANDEM_SECRET[_FILE]      Secret
+//	TANDEM_PEERS              Peers
+//	TANDEM_VOTERS             Voters
 //	TANDEM_DATABASE[_FILE]    Database
 //
 // Node gets its Name, Owner, Direct and limits as in [cluster.FromEnv]. These mean the same as for "tandem server":
@@ -91,15 +102,19 @@ func FromEnv() Config {
 	token, badToken := nodeenv.Secret("TANDEM_JOIN_TOKEN")
 	shared, badSecret := nodeenv.Secret("TANDEM_SECRET")
 	database, badDatabase := nodeenv.Secret("TANDEM_DATABASE")
+	peers, voters, badVoters := nodeserver.PeersFromEnv()
+	if peers == "" && shared == "" { // $TANDEM_VOTERS may be meant for registrars. The log says that it is ignored.
+		voters, badVoters = 0, nil
+	}
 	c := Config{
 		Dir: cmp.Or(getenv("TANDEM_STATE_DIR"), defaultDir), Listen: getenv("TANDEM_LISTEN"), Advertise: getenv("TANDEM_ADVERTISE"),
-		Join: getenv("TANDEM_JOIN"), Token: token, Secret: shared, Database: database,
+		Join: getenv("TANDEM_JOIN"), Token: token, Secret: shared, Peers: peers, Voters: voters, Database: database,
 		Node: cluster.Config{
 			Name: s.Name, Owner: s.Owner, Direct: getenv("TANDEM_DIRECT"),
 			CancelGrace: s.CancelGrace, LinkTimeout: s.LinkTimeout, MaxTasks: s.MaxTasks, MaxMessage: s.MaxMessage,
 		},
 		dashboardURL: getenv("TANDEM_DASHBOARD_URL"), traceURL: getenv("TANDEM_TRACE_URL"),
-		err: errors.Join(badLimits, badToken, badSecret, badDatabase),
+		err: errors.Join(badLimits, badToken, badSecret, badDatabase, badVoters),
 	}
 	if s.Buffer > 0 {
 		c.Node.Buffer = cluster.Buffer{Size: s.Buffer, Overrun: cluster.OverrunAdapts}

@@ -63,7 +63,7 @@ func (s *Server) printBanner(ctx context.Context, w io.Writer, c *Config) error 
 		dir = "its database"
 	}
 	text := fmt.Sprintf("Tandem server %s, with its keys and history in %s.\n\n  dashboard  %s\n\n", s.self.Name, dir, s.URL())
-	if len(ledger.Others(s.self.Name)) == 1 && !c.isStateless() {
+	if len(ledger.Others(s.self.Name)) == 1 && !c.isStateless() && c.Peers == "" {
 		text += "The cluster has two servers, and needs both until a third has joined.\n\n"
 	}
 	tokens := fmt.Sprintf("For tokens, run tandem token server, join or login with --state-dir %s\n\n", dir)

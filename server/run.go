@@ -111,6 +111,7 @@ func (c *Config) settings(p *ports) (cfg nodeserver.Config, err error) {
 	cfg.Gateway = p.at(p.Gateway)
 	r := &cfg.Registrar
 	r.Name, r.Advertise = c.Node.Name, c.Advertise
+	cfg.Fleet.Peers, r.Voters = c.Peers, c.Voters
 	r.HTTP = p.at(p.API)
 	r.NATSListen, r.NATSClusterPort = p.at(p.NATS), int(p.Route)
 	r.Gossip, r.Ring = p.at(p.Gossip), p.at(p.Ring)

@@ -41,6 +41,8 @@
 //	    pin. What the client then shows is of no use at another cluster.
 //	E21 A copy without state confirms a change only once its database has it, and gives
 //	    back what the database has lost.
+//	E22 A copy without keys joins any peer that has them. It founds a cluster only
+//	    while no copy has keys, and all of them say so.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
 // restore of a history must bring back no token and no machine. backup.go saves and restores them on request, and
@@ -74,6 +76,7 @@
 // ledger_servers.go, servers.go and servers_flags.go keep the list of servers.
 // proof.go, proof_handler.go and proof_client.go let in those who have the secret.
 // shared.go and shared_content.go keep the directory of a copy without state like its database.
+// founding.go decides whether an equal copy founds or joins; founding_newcomer.go, founding_peers.go and keyless.go do that.
 // clone.go gives the clones of a machine their own keys.
 // seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.
 package enroll

@@ -87,6 +87,8 @@ type Service struct {
 	Voters int
 	// Secret lets its holders in without a token (E20). It may be empty.
 	Secret secret.Set
+	// HasDatabase says that the store is not the built-in one, so the secret yields no keys.
+	HasDatabase bool
 
 	self    atomic.Pointer[Server]
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
@@ -163,7 +165,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 	case route == "POST "+pathProof: // Also during the start, so that no copy takes this one for absent or empty.
 		answer, err = prove(r, s.Secret, statement{Pin: s.State.Pin()})
 	case s.self.Load() == nil:
-		err = webcore.Problemf(http.StatusServiceUnavailable, "not-ready", "the server is starting").WithRetry(1)
+		err = errNotServing()
 	case route == "GET "+Path:
 		info := s.info(port)
 		info.Standing = s.standingOf(bearer(r))

@@ -29,6 +29,10 @@ type challenge struct {
 // A statement is what a server says about itself to a client that has no pin yet.
 type statement struct {
 	Pin Pin `json:"pin,omitempty"` // It is empty for a copy without keys.
+	// Only such a copy has the other fields.
+	ID     string `json:"id,omitempty"` // It is new at each start.
+	Name   string `json:"name,omitempty"`
+	IsBusy bool   `json:"busy,omitempty"` // It may be about to have keys.
 }
 
 // A proof answers a challenge.

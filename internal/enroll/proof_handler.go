@@ -2,6 +2,7 @@ package enroll
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
 
@@ -24,6 +25,8 @@ const codeSecret = "secret"
 type secretRequest struct {
 	Kind Kind   `json:"kind"`
 	Host string `json:"host"` // The name by which the client has reached the server.
+	// Copy says where one that asks for the keys listens, and has the id of its statement.
+	Copy Server `json:"copy,omitzero"`
 }
 
 // prove answers the challenge in r. Without a secret, it answers as servers of release 0.6 do.
@@ -51,6 +54,10 @@ func (s *Service) enrollBySecret(r *http.Request, port Port) (g *Grant, err erro
 	switch asked.Kind {
 	case Login:
 		g.Token, err = s.mintAdmin(r.Context(), asked.Host)
+	case JoinServer:
+		if err = s.checkNewcomer(r.Context(), asked.Copy); err == nil {
+			err = s.State.addAllKeys(g)
+		}
 	default:
 		err = webcore.Problemf(http.StatusBadRequest, CodeWrongKind, "the secret does not replace a %.16q token", asked.Kind)
 	}
@@ -60,6 +67,30 @@ func (s *Service) enrollBySecret(r *http.Request, port Port) (g *Grant, err erro
 	// Log: The holder of the secret at `peer` has logged in as admin, or has got the keys as a further copy.
 	s.Log.Info("secret accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)))
 	return g, nil
+}
+
+// checkNewcomer returns a problem unless the copy can become a further server. It soon counts for the majority, so one
+// that cannot be reached would hold up the others.
+func (s *Service) checkNewcomer(ctx context.Context, c Server) error {
+	if s.HasDatabase {
+		return webcore.Problemf(http.StatusConflict, "database", "its cluster has a database").WithHint("give this copy the same --database, and no --peers")
+	}
+	ctx, stop := context.WithTimeout(ctx, roundTimeout)
+	defer stop()
+	st, err := Client{Addr: c.At(c.API)}.askProof(ctx, s.Secret)
+	if err == nil && st.ID != c.ID {
+		err = fmt.Errorf("another server answers at %s", c.At(c.API))
+	}
+	for what, port := range map[string]int{"its gossip": c.Gossip, "its NATS": c.Route} {
+		if err == nil && port != 0 {
+			err = CheckPort(ctx, c.At(port), what)
+		}
+	}
+	if err != nil {
+		const hint = "give this copy an --advertise at which the others reach it, and open its ports to them"
+		return webcore.Problemf(http.StatusConflict, "copy-unreachable", "it cannot reach this copy: %v", err).WithHint(hint)
+	}
+	return nil
 }
 
 // mintAdmin returns a new token for an administrator who has reached the server as host.

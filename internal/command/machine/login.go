@@ -33,7 +33,7 @@ type login struct {
 	flags      *tokenFlags
 	name, ca   string
 	registrars []string
-	secretFile string
+	secretFlag *secretFlag
 
 	secret  secret.Set // It is empty unless the login is by the secret.
 	movedTo string     // If the token is that of an earlier login, the only address that may get it.
@@ -61,8 +61,7 @@ For any other cluster, SERVER is the URL of a gateway, and the token one of its 
   tandem login https://tandem.example.com --token-file alice.token --name production`,
 		Args: cli.Args("SERVER"),
 	}
-	l := &login{flags: addToken(cmd, loginTokenVar)}
-	cmd.Flags().StringVar(&l.secretFile, "secret-file", "", "`file` with the secret of the servers, in place of a token; also $TANDEM_SECRET or $TANDEM_SECRET_FILE")
+	l := &login{flags: addToken(cmd, loginTokenVar), secretFlag: addSecret(cmd)}
 	cmd.Flags().StringVar(&l.name, "name", "", "name for the saved cluster (default: its address)")
 	cmd.Flags().StringVar(&l.ca, "ca", "", "with the URL of a gateway: `file` with the certificate of its authority (default: those of the system)")
 	cmd.Flags().StringSliceVar(&l.registrars, "registrar", nil, "with the URL of a gateway: URLs of its registrars, for the commands that ask one")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/logins"
-	"github.com/tandem-actors/tandem/internal/user/nodeenv"
 )
 
 // How long, and how often, a login asks a copy that has not heard of its new token.
@@ -27,34 +25,15 @@ const (
 // how to log in.
 func (l *login) readSecret(server, token string) (secret.Set, error) {
 	isGateway := l.ca != "" || len(l.registrars) > 0 || strings.HasPrefix(server, "http://")
-	var text string
 	switch {
-	case l.secretFile == "" && (token != "" || isGateway):
+	case l.secretFlag.file == "" && (token != "" || isGateway):
 		return nil, nil
 	case l.flags.text != "" || l.flags.file != "":
 		return nil, cli.Errorf(cli.Usage, "leave out one of them", "both a token and --secret-file")
 	case isGateway:
 		return nil, cli.Errorf(cli.Usage, "give the HOST:PORT or the https URL of a server, and neither --ca nor --registrar", "only a server takes the secret")
-	case l.secretFile != "":
-		data, err := os.ReadFile(l.secretFile)
-		if text = strings.TrimSpace(string(data)); text == "" { // The path is not quoted, because it may be the secret.
-			why := "it is empty"
-			if err != nil {
-				why = errors.Unwrap(err).Error()
-			}
-			return nil, cli.Errorf(cli.Usage, "give the path of a file that holds the secret", "--secret-file: %s", why)
-		}
-	default:
-		var err error
-		if text, err = nodeenv.Secret("TANDEM_SECRET"); err != nil {
-			return nil, cli.Errorf(cli.Usage, "give the path of a file that holds the secret", "%w", err)
-		}
 	}
-	set, err := secret.Parse(text)
-	if err != nil {
-		return nil, cli.Errorf(cli.Usage, "give the secret with which the servers run; they take no weak one", "%w", err)
-	}
-	return set, nil
+	return l.secretFlag.read()
 }
 
 // bySecret returns a name for the cluster of a server that has the secret, and how to reach it with a new token.

@@ -38,7 +38,7 @@ func TestCommands_sayWhatToDoAboutWrongInput(t *testing.T) {
 		"server --token " + token:                "needs both --join and a token",
 		"server --advertise a.example:8400":      "give it without a port",
 		"server --gateway 8080":                  "not host:port",
-		"server --peers a.example":               "needs --keys-from and --voters",
+		"server --peers a.example":               "needs a secret",
 		"server --keys-from /missing":            "/missing/node",
 		"server --keys-from k --join a.example":  "neither --join nor a token",
 		"server --front a:x":                     "neither HOST nor HOST:PORT",

@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"cmp"
+
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -57,7 +59,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 	flags.IntVar(&r.NATSClusterPort, "nats-cluster-port", r.NATSClusterPort, "port for the NATS of other servers")
 	flags.StringVar(&r.Gossip, "gossip", r.Gossip, "host:port for gossip with other servers, TCP and UDP")
 	flags.StringVar(&r.Ring, "ring", r.Ring, "host:port for the gossip that detects dead servers, TCP and UDP")
-	flags.IntVar(&r.Voters, "voters", 0, "how many servers the cluster has; a new, lower number removes the stopped ones (default: those that have joined)")
+	flags.IntVar(&r.Voters, "voters", 0, "how many servers the cluster has; a new, lower number removes the stopped ones (default: those that have joined); also $TANDEM_VOTERS")
 	flags.StringSliceVar(&s.Forget, "forget", nil, "`names` of servers that have stopped for good, to remove them from the cluster")
 	flags.BoolVar(&s.printsTokens, "print-tokens", true, "print tokens at the first start, unless the output goes to the journal")
 	flags.BoolVar(&r.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again, if their token allows it")
@@ -82,7 +84,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 func addFleetFlags(cmd *cobra.Command, f *server.Fleet) cli.FlagGroup {
 	flags := cmd.Flags()
 	flags.StringVar(&f.KeysFrom, "keys-from", "", "`directory` with the cluster's node, registrar, tokens, owners (optional), ca.crt and ca.key; the server follows changes of the first four")
-	flags.StringVar(&f.Peers, "peers", "", "`name` that resolves to all servers, which have the same ports; it needs --keys-from and --voters")
+	flags.StringVar(&f.Peers, "peers", "", "`addresses` of all copies with the secret, like a:8400,b:8400,c:8400; or one name for all, which needs --voters, and the secret or --keys-from; also $TANDEM_PEERS")
 	flags.StringVar(&f.Front, "front", "", "`SERVER` address of a load balancer before all servers; machines and people learn only that")
 	flags.StringSliceVar(&f.Names, "certificate-names", nil, "further `names` for the certificate of this server")
 	return cli.FlagGroup{Title: "Flags for Kubernetes and load balancers", Flags: []string{"keys-from", "peers", "front", "certificate-names"}}
@@ -149,5 +151,18 @@ func (s *serverFlags) check(cmd *cobra.Command) (err error) {
 	if s.Token, err = s.flags.read(cmd); err != nil {
 		return err
 	}
+	if err := s.readPeersEnv(); err != nil {
+		return err
+	}
 	return s.Complete()
+}
+
+// readPeersEnv gives a copy with a secret the peers and their number from the environment, unless flags have them.
+func (s *serverFlags) readPeersEnv() error {
+	if len(s.Secret) == 0 {
+		return nil
+	}
+	peers, voters, err := server.PeersFromEnv()
+	s.Fleet.Peers, s.Registrar.Voters = cmp.Or(s.Fleet.Peers, peers), cmp.Or(s.Registrar.Voters, voters)
+	return err
 }

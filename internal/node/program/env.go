@@ -79,7 +79,10 @@ func setAtLeast[T cmp.Ordered](v *T, lowest T, parse func(string) (T, error)) fu
 
 // WarnOfIgnored logs the variables that are set and would configure a command, but do not apply to this program.
 func WarnOfIgnored(log *slog.Logger, getenv func(string) string, isServer bool) {
-	names := []string{"TANDEM_CONFIG", "TANDEM_WATCH_CONFIG", "TANDEM_ACTORS", "TANDEM_HIDE_KEYS", "TANDEM_INSECURE", "TANDEM_VOTERS"}
+	names := []string{"TANDEM_CONFIG", "TANDEM_WATCH_CONFIG", "TANDEM_ACTORS", "TANDEM_HIDE_KEYS", "TANDEM_INSECURE"}
+	if !isServer || getenv("TANDEM_PEERS") == "" {
+		names = append(names, "TANDEM_VOTERS")
+	}
 	if isServer { // It connects its node by itself.
 		names = append(names, "TANDEM_KEYS", "TANDEM_NATS_CREDS", "TANDEM_REALM", "TANDEM_RING")
 	} else { // It has no store and no gateway.

@@ -30,7 +30,7 @@ func Explain(err error) error {
 func nameFields(text string) string {
 	fields := strings.NewReplacer(
 		"--state-dir", "Dir", "--advertise", "Advertise", "--join", "Join", "--token", "Token", "--database", "Database",
-		"--name", "Name", "--realm", "Realm", "--direct", "Direct", "--max-message", "MaxMessage", "this command", "this program",
+		"--peers", "Peers", "--voters", "Voters", "--name", "Name", "--realm", "Realm", "--direct", "Direct", "--max-message", "MaxMessage", "this command", "this program",
 		"--max-runs", "$TANDEM_LIMITS_MAX_RUNS", "--max-queued", "$TANDEM_LIMITS_MAX_QUEUED",
 		"--http-memory", "$TANDEM_LIMITS_HTTP_MEMORY", "--owner-runs", "$TANDEM_LIMITS_OWNER_RUNS",
 		"--owner-requests", "$TANDEM_LIMITS_OWNER_REQUESTS", "--owner-memory", "$TANDEM_LIMITS_OWNER_MEMORY",

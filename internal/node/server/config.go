@@ -46,6 +46,9 @@ type Config struct {
 	Await func(ctx context.Context, n runner.ReadyNode) error
 
 	given *givenIdentity // The first call of Complete sets it.
+	// Complete sets these for a copy that founds its cluster together with its peers.
+	peers     enroll.PeerList
+	isFurther bool
 }
 
 // A givenIdentity has --name and --advertise without their defaults.

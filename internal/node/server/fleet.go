@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
@@ -15,13 +16,17 @@ import (
 type Fleet struct {
 	// KeysFrom is a directory with the keys of the cluster, whose changes the server follows.
 	KeysFrom string
-	// Peers is a name that resolves to all servers. It needs KeysFrom, and the number of voters.
+	// Peers is a name that resolves to all servers. It needs the number of voters, and KeysFrom or a secret. With a
+	// secret, it may also be a list of their addresses.
 	Peers string
 	// Front is the address of a load balancer before all servers.
 	Front string
 	// Names are further names for the certificate of this server.
 	Names []string
 }
+
+// isScaled reports whether something like Kubernetes gives the servers their keys, the same ports, and their number.
+func (f Fleet) isScaled() bool { return f.Peers != "" && f.KeysFrom != "" }
 
 // certificateNames returns Names, and the host of the load balancer if there is one.
 func (f Fleet) certificateNames() []string {
@@ -36,13 +41,22 @@ func (f Fleet) certificateNames() []string {
 func (c *Config) completeFleet() error {
 	f := &c.Fleet
 	switch {
+	case c.foundsTogether():
+		if err := c.completePeers(); err != nil {
+			return err
+		}
 	case f.KeysFrom != "" && (c.Join != "" || c.Token != ""):
 		return usererr.Errorf(usererr.Usage, "give --peers to find the other servers", "with --keys-from, a server takes neither --join nor a token")
-	case f.Peers != "" && (f.KeysFrom == "" || c.Registrar.Voters == 0):
-		return usererr.Errorf(usererr.Usage, "give all servers the same keys, and their number", "--peers needs --keys-from and --voters")
+	case c.lacksPeers():
+		return usererr.Errorf(usererr.Usage, "give the addresses of all copies as --peers", "--voters is %d, but each copy would found a cluster of its own", c.Registrar.Voters)
+	case f.Peers != "" && f.KeysFrom == "":
+		return usererr.Errorf(usererr.Usage, "give all copies the same one in $TANDEM_SECRET; "+secret.Hint, "--peers needs a secret")
+	case f.Peers != "" && c.Registrar.Voters == 0:
+		return usererr.Errorf(usererr.Usage, "give all servers the same keys, and their number", "with --keys-from, --peers needs --voters")
 	case f.Peers != "" && !enroll.IsHost(f.Peers):
 		return usererr.Errorf(usererr.Usage, "give it without a port, like servers.example", "--peers %q: not a name", f.Peers)
-	case f.Front != "" && !c.HasOnePort:
+	}
+	if f.Front != "" && !c.HasOnePort {
 		return usererr.Errorf(usererr.Usage, "leave out --one-port=false", "--front needs the one port")
 	}
 	for _, name := range f.Names {
@@ -77,7 +91,7 @@ func (s *Server) openSeeded() (*enroll.State, error) {
 
 // peerSeeds returns the gossip address of --peers, which takes the place of the addresses on the list of servers.
 func (s *Server) peerSeeds() []string {
-	if s.cfg.Fleet.Peers == "" || s.cfg.Registrar.Voters == 1 { // A registrar with seeds waits for another.
+	if !s.cfg.Fleet.isScaled() || s.cfg.Registrar.Voters == 1 { // A registrar with seeds waits for another.
 		return nil
 	}
 	return []string{net.JoinHostPort(s.cfg.Fleet.Peers, strconv.Itoa(portOf(s.cfg.Registrar.Gossip)))}
@@ -89,7 +103,10 @@ func (s *Server) keepFleet(ctx context.Context) {
 	if s.cfg.Fleet.KeysFrom != "" {
 		s.wg.Go(func() { s.service.KeepSeed(ctx, s.cfg.Fleet.KeysFrom) })
 	}
-	if s.cfg.Fleet.Peers != "" {
+	if s.cfg.foundsTogether() {
+		s.meetPeers(ctx)
+	}
+	if s.cfg.Fleet.isScaled() {
 		s.wg.Go(func() { s.service.KeepPeers(ctx, enroll.Peers{Name: s.cfg.Fleet.Peers, Count: s.cfg.Registrar.Voters}) })
 	}
 }

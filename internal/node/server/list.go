@@ -19,9 +19,9 @@ func (s *Server) updateServers(ctx context.Context) error {
 	if name := s.cfg.previous().Name; name != "" && name != s.cfg.Registrar.Name {
 		_ = s.service.State.Forget(name) // A crash may have kept it out of the ledger.
 	}
-	var further []enroll.Server
+	further, _ := s.cfg.peers.Resolve(ctx) // Without them, the listed addresses must do for now.
 	if host, _, err := net.SplitHostPort(s.cfg.Join); err == nil {
-		further = []enroll.Server{{Host: host, API: portOf(s.cfg.Join)}}
+		further = append(further, enroll.Server{Host: host, API: portOf(s.cfg.Join)})
 	}
 	running, err := s.service.Exchange(ctx, further...)
 	if err == nil && len(further) > 0 && len(running) < len(s.service.List().Names) {
@@ -33,7 +33,7 @@ func (s *Server) updateServers(ctx context.Context) error {
 	if err := s.service.CheckRemoved(); err != nil {
 		return err
 	}
-	err = s.service.ApplyFlags(s.cfg.Forget, running, s.cfg.Fleet.Peers != "")
+	err = s.service.ApplyFlags(s.cfg.Forget, running, s.cfg.Fleet.isScaled())
 	if errors.Is(err, serverlist.ErrUnknown) {
 		return usererr.Errorf(usererr.Usage, "give the name of a server that has stopped for good", "%w", err)
 	}

@@ -51,7 +51,7 @@ func (s *Server) Identify(ctx context.Context) (Origin, error) {
 		}
 	}
 	if errors.Is(err, enroll.ErrNoState) {
-		makesKeys := s.cfg.Join == "" && s.cfg.Fleet.KeysFrom == ""
+		makesKeys := s.cfg.Join == "" && s.cfg.Fleet.KeysFrom == "" && !s.cfg.foundsTogether()
 		if makesKeys && enroll.LastStartIn(dir).Pin != "" {
 			return Lost, nil
 		}

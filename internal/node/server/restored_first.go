@@ -43,12 +43,17 @@ func (s *Server) checkAddresses(ctx context.Context, state *enroll.State, isFirs
 	}
 	isAlone := s.cfg.Join == "" && fleet.Peers == ""
 	port := strconv.Itoa(portOf(s.cfg.Registrar.HTTP))
-	for _, flag := range []struct{ name, value, addr string }{
+	type lead struct{ name, value, addr string }
+	leads := []lead{
 		{"--advertise", s.cfg.given.host, net.JoinHostPort(s.cfg.given.host, port)},
-		{"--peers", fleet.Peers, net.JoinHostPort(fleet.Peers, port)},
 		{"--front", fleet.Front, fleet.Front},
 		{"--join", resolved.Join, resolved.Join},
-	} {
+	}
+	peers, _ := enroll.ParsePeers(fleet.Peers, portOf(s.cfg.Registrar.HTTP)) // It fails only if there are none.
+	for _, peer := range peers {
+		leads = append(leads, lead{"--peers", fleet.Peers, peer.At(peer.API)})
+	}
+	for _, flag := range leads {
 		if flag.value == "" {
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
@@ -22,7 +23,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/toolset"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/serve/web"
-	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 // A Server is one start of a server.
@@ -35,6 +35,9 @@ type Server struct {
 	// With one port, the registrar's HTTP server passes requests on to these, once their parts have started.
 	sharedGateway, sharedNATS, sharedNode web.Pending
 	standby                               web.Standby
+
+	joinTimeout time.Duration // how long a copy waits for its keys; zero for no limit
+	isNewcomer  bool          // whether the secret has got it its keys at this start
 
 	registrar daemon.Ready // its addresses
 	failure   error        // why the registrar has ended; read after the wait for wg
@@ -118,7 +121,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	defer stopNode(nil)
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
-	s.cfg.Registrar.Abort = cfg.Abort
+	s.cfg.Registrar.Abort, s.joinTimeout = cfg.Abort, cfg.JoinTimeout
 	starting, endStart := context.WithCancel(serving)
 	defer endStart()
 	ready := cfg.Ready
@@ -169,7 +172,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 		return refusal
 	}
 	if errors.As(s.failure, new(*daemon.ListenError)) {
-		return usererr.Errorf(usererr.Failed, "is a server running already? for the flags that choose other ports, see: tandem server --help", "%w", s.failure)
+		return explainListen(s.failure)
 	}
 	if errors.Is(err, errRegistrarEnded) {
 		return s.failure

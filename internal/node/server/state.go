@@ -40,6 +40,7 @@ func defaultHost(previous string, own []netip.Addr) string {
 
 // prepare opens or makes the keys, and completes the settings of the registrar.
 func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
+	s.service.Log = log
 	state, err := s.openKeys(ctx, log)
 	if err != nil {
 		return err
@@ -51,8 +52,7 @@ func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 	s.service.State = state
-	s.service.Log = log
-	s.service.Secret = s.cfg.Secret
+	s.service.Secret, s.service.HasDatabase = s.cfg.Secret, s.cfg.Registrar.Database != nil
 	s.service.Name, s.service.Voters = s.cfg.Registrar.Name, s.cfg.Registrar.Voters
 	s.cfg.Registrar.Join = s.peerSeeds()
 	s.cfg.Registrar.Server = &s.service
@@ -60,6 +60,9 @@ func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
 	s.cfg.Registrar.Version = release.Version
 	if s.stateless != nil {
 		return nil
+	}
+	if err := s.checkPeers(ctx); err != nil {
+		return err
 	}
 	return s.updateServers(ctx)
 }
@@ -94,6 +97,8 @@ func (s *Server) openState(ctx context.Context) (*enroll.State, error) {
 		return state, nil
 	case !errors.Is(err, enroll.ErrNoState):
 		return state, err
+	case s.cfg.foundsTogether():
+		return s.foundOrJoin(ctx)
 	case s.cfg.Join == "" && s.cfg.Token == "":
 		return enroll.Create(s.cfg.StateDir, nil)
 	case s.cfg.Join == "" || s.cfg.Token == "":

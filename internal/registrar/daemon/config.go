@@ -62,6 +62,9 @@ type Config struct {
 	// Voters is how many registrars the cluster has. A majority of them grants the names of singletons and entities. If
 	// zero, the registrar votes only while it is alone. With Server, the list of servers decides.
 	Voters int
+	// IsFoundedByAll says that a majority does not found a group for the history while one of the Voters is missing. That
+	// one may have the only file, because the others have joined with empty directories.
+	IsFoundedByAll bool
 	// Server has the tokens and machines of the server to which the registrar belongs. It may be nil. It needs Keys,
 	// and the NATS that is started here.
 	Server *enroll.Service

@@ -110,7 +110,7 @@ func (r *registrar) group() history.Group {
 	// Gossip may know more registrars than the list has, such as a server that is just joining.
 	g.Size = max(g.Size, list.Size)
 	g.Voters, g.List = list.Voters(), list
-	g.IsReady = isReady
+	g.IsReady, g.IsFoundedByAll = isReady, r.cfg.IsFoundedByAll
 	if len(g.Others) > 0 {
 		r.hasMet.Store(true)
 	}

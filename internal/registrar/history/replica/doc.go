@@ -21,6 +21,8 @@
 //	L6  A file of another group, or of none, is imported before it joins. The
 //	    waiting runs that it adds go on hold, unless no other file has had them. If
 //	    its group is a later one, nothing is served until then.
+//	L7  Equal copies found a group only while all of them answer. So a copy with an
+//	    empty directory never stands in for one that is away with its file.
 //
 // # Inside
 //

@@ -178,6 +178,14 @@ func (v *view) size() int {
 	return max(v.Size, len(v.Others)+1, cmp.Or(v.Voters, v.lastSize()))
 }
 
+// founders returns how many registrars must answer to found a group (L5, L7).
+func (v *view) founders() int {
+	if v.IsFoundedByAll {
+		return max(majority(v.size()), min(v.size(), v.List.Wanted))
+	}
+	return majority(v.size())
+}
+
 // founding reports whether a new Raft group is needed and possible: no group can elect a leader, and a majority of the
 // registrars has usable files. wait is how long that must stay true first. It is long while a registrar's history file
 // is missing, because without it queued runs may have to wait for an operator's approval. It is short if a registrar
@@ -188,6 +196,9 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	able := v.count(func(h hello) bool { return h.IsAble })
 	// IsReady says that this registrar is connected to the others. Before that, it cannot judge who is missing.
 	if !v.IsReady || v.canHaveLeader(best.Log.Roster) || able < majority(size) {
+		return 0, false
+	}
+	if len(v.all()) < v.founders() {
 		return 0, false
 	}
 	// last is how many registrars kept the history before. Witnesses are files of release 0.4 with an intact consensus

@@ -85,6 +85,28 @@ func TestFounding_L5(t *testing.T) {
 	}
 }
 
+func TestFounding_L7_equalCopiesNeedAll(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		size  int
+		files string
+		want  bool
+	}{
+		{3, "..", false},
+		{3, "A.", false},
+		{3, "...", true},
+		{3, "A..", true},
+		{5, "A..", true}, // Two have come back under new names.
+		{2, "..", true},  // An operator has removed the third.
+	} {
+		v := viewOf(c.size, files(roster(1, "ABC"), c.files))
+		v.IsFoundedByAll, v.List.Wanted = true, 3
+		if _, got := v.founding(); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
 func TestHasAllCommits_L5(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -23,7 +23,7 @@ func (s *Store) unavailable() error {
 	case !v.self.IsAble:
 		return finding.CannotWrite.Errorf("it cannot write its history, or is still reading a damaged one")
 	// Too few registrars answer for a leader to serve, or to replace a group that cannot elect one.
-	case answering < v.votersNeeded() || !v.canHaveLeader(best.Log.Roster) && answering < majority(v.size()):
+	case answering < v.votersNeeded() || !v.canHaveLeader(best.Log.Roster) && answering < v.founders():
 		var up []string
 		for _, h := range v.all() {
 			up = append(up, h.Name)

@@ -37,6 +37,8 @@ type Group struct {
 	Size    int         // How many there are, with this one and the dead ones.
 	Voters  int         // How many there should be, or zero if nobody has said.
 	IsReady bool        // This one has joined them, and its NATS reaches theirs.
+	// IsFoundedByAll says that List.Wanted registrars must answer to found a group, and not only a majority (L7).
+	IsFoundedByAll bool
 	// List says what to do about lost registrars.
 	List serverlist.List
 	// PollEvery is the time between two polls while all is well. If zero, it is a second. Only a group that can never
