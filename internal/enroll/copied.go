@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+
+	"github.com/tandem-actors/tandem/identity"
 )
 
 // This file tells a server's own keys from a copy, which names servers that may still run elsewhere.
@@ -13,6 +15,7 @@ import (
 const (
 	lastStartFile = "server.json"
 	restoredFile  = "restored" // It has the id of the backup, if that is known.
+	forkFile      = "fork"     // See [MarkFork].
 )
 
 // A LastStart says which server has last run in a state directory.
@@ -92,6 +95,9 @@ func (s *State) Detach() error {
 	if err != nil {
 		return err
 	}
+	if err := MarkFork(s.stateDir()); err != nil {
+		return err
+	}
 	// The server's own address goes last. Until then, the next start would detach again.
 	return errors.Join(s.SaveFront(""), os.RemoveAll(filepath.Join(s.dir, selfFile)))
 }
@@ -103,4 +109,21 @@ func MarkRestored(stateDir, id string) error { return writeFile(stateDir, restor
 func RestoredFrom(stateDir string) (id string, isRestored bool) {
 	id, err := readFile(stateDir, restoredFile, asText)
 	return id, err == nil
+}
+
+// MarkFork records that the cluster in stateDir may run beside the one whose history it gets. It chooses the id that
+// its store takes after each restore, so that a node can work for both.
+func MarkFork(stateDir string) error {
+	return writeFile(stateDir, forkFile, []byte(identity.New().String()))
+}
+
+// ForkIn returns the id that [MarkFork] has chosen, or zero. stateDir may be empty.
+func ForkIn(stateDir string) (id identity.UUID) {
+	if stateDir == "" {
+		return id
+	}
+	if text, err := os.ReadFile(filepath.Join(stateDir, forkFile)); err != nil || id.UnmarshalText(text) != nil {
+		return identity.UUID{}
+	}
+	return id
 }

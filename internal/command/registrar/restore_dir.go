@@ -53,6 +53,9 @@ func restoreDir(ctx context.Context, in io.Reader, to restoreTarget) (r restored
 	if r.hasHistory || !enroll.HasRunIn(to.dir) {
 		err = enroll.MarkRestored(to.dir, hex.EncodeToString(sum.Sum(nil)[:8]))
 	}
+	if isNewPlace := !enroll.HasRunIn(to.dir) && r.keptHistory == ""; err == nil && isNewPlace {
+		err = enroll.MarkFork(to.dir)
+	}
 	// The keys come first. After a crash, the same command then keeps them, and adds the history.
 	draft := enroll.KeysIn(work)
 	if err == nil && r.hasKeys {

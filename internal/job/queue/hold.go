@@ -2,6 +2,7 @@ package queue
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -15,11 +16,32 @@ type Position struct {
 	Node    identity.UUID `cbor:"3,keyasint,omitzero"`  // The instance that has got the runs.
 }
 
+// maxElsewhere is for how many stores, beside the latest, a node remembers a position.
+const maxElsewhere = 3
+
+// Positions has the latest position of a node in each store that has lately given it runs. Nodes keep it on disk, where
+// release 0.6.0 reads and writes only the Position.
+type Positions struct {
+	Position
+	Elsewhere []Position `cbor:"16,keyasint,omitempty"` // The latest first.
+}
+
+// With returns all with p as the latest position.
+func (all Positions) With(p Position) Positions {
+	if before := all.Position; before.Segment.Store != p.Segment.Store && before != (Position{}) {
+		others := append([]Position{before}, all.Elsewhere...)
+		others = slices.DeleteFunc(others, func(other Position) bool { return other.Segment.Store == p.Segment.Store })
+		all.Elsewhere = others[:min(len(others), maxElsewhere)]
+	}
+	all.Position = p
+	return all
+}
+
 // A Segment names a series of commits by one dispatcher. No later dispatcher continues it, so a store that has gone
 // back never reaches its lost positions again.
 type Segment struct {
 	ID     identity.UUID `cbor:"1,keyasint"`
-	Store  identity.UUID `cbor:"2,keyasint"`           // The same for all segments of a store, and of its copies.
+	Store  identity.UUID `cbor:"2,keyasint"`           // That of its store. A copy gets another if it is restored elsewhere.
 	Epoch  int64         `cbor:"3,keyasint,omitempty"` // It rises whenever all waiting runs go on hold.
 	Number int64         `cbor:"4,keyasint,omitempty"` // One more than that of the segment before.
 }

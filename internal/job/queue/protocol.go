@@ -256,6 +256,8 @@ type Exchange struct {
 	IsLate bool `cbor:"7,keyasint,omitempty"`
 	// Seen is the last position that the node or a predecessor has got, or zero. It is nil if the sender does not say.
 	Seen *Position `cbor:"20,keyasint,omitempty"`
+	// SeenElsewhere has the last position in each of a few other stores, because the node may have returned to one.
+	SeenElsewhere []Position `cbor:"21,keyasint,omitempty"`
 	// Requeues belong to those runs of Ended that are to wait again without a retry.
 	Requeues []Requeue `cbor:"50,keyasint,omitempty"`
 }

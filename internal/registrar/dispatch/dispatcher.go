@@ -42,6 +42,9 @@ type Config struct {
 	KeptCancels func(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error)
 	// Versions returns the version of each other server, or "" if that is unknown. It may be nil.
 	Versions func() map[string]string
+	// Fork is the id that the store takes if it turns out to be a copy. It is zero if the copy has replaced its
+	// original, which then cannot run beside it (Q23).
+	Fork identity.UUID
 
 	started time.Time            // When Start was called.
 	traces  trace.TracerProvider // If nil, it is the global one.

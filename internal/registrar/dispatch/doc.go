@@ -87,7 +87,8 @@
 //	    of waiting runs, or of jobs that wait for trees: in a cycle, one of them goes on
 //	    when all else has ended. A batch shares those that are open, without their trees.
 //	Q23 If a node has seen a position that the store has lost, all open runs go on hold
-//	    before another is assigned. No position from before a hold causes a second one.
+//	    before another is assigned. No position from before a hold causes a second one,
+//	    and none from a copy of the store that was restored in another place.
 //	Q24 After a start of all registrars, no run is assigned until the nodes have shown
 //	    their positions, or have had some seconds to do so.
 //	Q25 The runs of entities share the queue of their kind, and keep their own names.

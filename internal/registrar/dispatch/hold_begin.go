@@ -31,12 +31,14 @@ func (s *queueState) checkPositions(ctx context.Context, calls []*call) error {
 		if x.Seen == nil {
 			continue
 		}
-		if !s.timeline.hasLost(x.Seen) {
+		seen := append([]queue.Position{*x.Seen}, x.SeenElsewhere...)
+		lost := slices.IndexFunc(seen, func(p queue.Position) bool { return s.timeline.hasLost(&p) })
+		if lost < 0 {
 			s.witnesses.noteAnswer(x.Node)
 			continue
 		}
 		hold := queue.Hold{Cause: queue.HoldRollback, Since: s.round.now, Node: x.Node.Name}
-		s.round.writeNote(nil, store.NoteHold, queue.Marshal(holdData{hold, x.Seen.Segment.Epoch}))
+		s.round.writeNote(nil, store.NoteHold, queue.Marshal(holdData{hold, seen[lost].Segment.Epoch}))
 		if err := s.round.flush(ctx); err != nil {
 			return err
 		}
@@ -52,6 +54,7 @@ func (s *queueState) beginHolds(ctx context.Context) error {
 	}
 	s.round.begin(s.round.now)
 	epoch, latest := s.timeline.latest().Epoch, s.timeline.latest().Hold
+	var fork identity.UUID
 	for _, n := range s.holdNotes {
 		var d holdData
 		if queue.Unmarshal(n.Data, &d) != nil {
@@ -68,6 +71,10 @@ func (s *queueState) beginHolds(ctx context.Context) error {
 		if d.Cause != queue.HoldImport {
 			epoch = max(epoch+1, d.SeenEpoch+1, s.round.now.UnixMilli())
 		}
+		// The original may still run, and must not take the commits of its copy for ones that it has lost.
+		if d.Cause == queue.HoldRestore || d.Cause == queue.HoldDatabase {
+			fork = s.cfg.Fork
+		}
 		if !d.Since.Before(latest.Since) {
 			latest = d.Hold
 		}
@@ -78,7 +85,7 @@ func (s *queueState) beginHolds(ctx context.Context) error {
 	for _, n := range s.holdNotes {
 		s.round.deleteNote(n)
 	}
-	s.timeline.begin(epoch, latest)
+	s.timeline.begin(fork, epoch, latest)
 	if err := s.round.flush(ctx); err != nil {
 		return err
 	}

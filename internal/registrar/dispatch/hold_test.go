@@ -285,3 +285,55 @@ func TestSchedule_S6HoldsADeclaredTickAfterARollback(t *testing.T) {
 		}
 	})
 }
+
+// restores takes the store back to a snapshot, as a restore with that cause does for a dispatcher with that Fork.
+func (w *world) restores(revert func(), cause queue.HoldCause, fork identity.UUID) {
+	time.Sleep(time.Second)
+	w.cfg.Fork = fork
+	revert()
+	w.put(store.HoldNote(cause, time.Now()))
+	w.newTerm()
+	w.ask(queue.Release{})
+}
+
+func TestRollback_Q23IsNotShownByANodeThatWasLentToATrial(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.addMany(4)
+		backup := w.snapshot()
+		seen := queue.Positions{}.With(*w.works(a))
+		original := w.snapshot()
+		shows := func() { w.ask(&queue.Exchange{Node: a.Node, Seen: &seen.Position, SeenElsewhere: seen.Elsewhere}) }
+		for _, cause := range []queue.HoldCause{queue.HoldRestore, queue.HoldDatabase} {
+			w.restores(backup, cause, identity.New())
+			shows()
+			seen = seen.With(*w.works(a))
+			original()
+			shows()
+			w.hasHeld(0, "")
+		}
+		backup() // The node still knows what the original has given it.
+		shows()
+		w.hasHeld(4, queue.HoldRollback)
+	})
+}
+
+func TestRollback_Q23IsNoticedAfterARestore(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.addMany(3)
+		before := w.snapshot()
+		w.restores(before, queue.HoldRestore, identity.UUID{})
+		seen := w.works(a)
+		before() // A restore in place is undone.
+		w.shows(a, seen)
+		w.hasHeld(3, queue.HoldRollback)
+
+		w.restores(before, queue.HoldRestore, identity.New())
+		after := w.snapshot()
+		seen = w.works(a)
+		after()
+		w.shows(a, seen)
+		w.hasHeld(3, queue.HoldRollback)
+	})
+}

@@ -149,7 +149,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	}
 	// The store needs its id before a snapshot can have work. Otherwise that would pass for another store.
 	if s.timeline.isEmpty() && s.hasWork() {
-		s.timeline.begin(0, queue.Hold{})
+		s.timeline.begin(identity.UUID{}, 0, queue.Hold{})
 	}
 	if err := s.round.commit(ctx, needsProof); err != nil {
 		return err

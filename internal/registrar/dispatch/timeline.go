@@ -65,10 +65,11 @@ func (tl *timeline) hasChangedSince(t time.Time) bool {
 	return n != nil && n.Changed.After(t) && !n.Changed.After(tl.round.now)
 }
 
-// begin adds a segment for this term, and deletes the oldest beyond maxSegments. The first one gives the store its id.
-func (tl *timeline) begin(epoch int64, hold queue.Hold) {
+// begin adds a segment for this term, and deletes the oldest beyond maxSegments. The store gets the id fork,
+// unless that is zero. It then keeps its id, or takes that of its first segment.
+func (tl *timeline) begin(fork identity.UUID, epoch int64, hold queue.Hold) {
 	id, last := identity.New(), tl.latest()
-	s := segment{Segment: queue.Segment{ID: id, Store: cmp.Or(last.Store, id), Epoch: epoch, Number: last.Number + 1}, Hold: hold}
+	s := segment{Segment: queue.Segment{ID: id, Store: cmp.Or(fork, last.Store, id), Epoch: epoch, Number: last.Number + 1}, Hold: hold}
 	s.note = tl.round.writeNote(nil, store.NoteSegment, queue.Marshal(s))
 	tl.segments, tl.given = append(tl.segments, s), make(map[identity.UUID]uint32)
 	for len(tl.segments) > maxSegments {
@@ -80,7 +81,7 @@ func (tl *timeline) begin(epoch int64, hold queue.Hold) {
 // advance counts the commit of this round, which gives runs to node, and returns its position.
 func (tl *timeline) advance(node identity.UUID) *queue.Position {
 	if last := tl.latest(); tl.given == nil || len(tl.given) >= maxSegmentNodes || last.note.Revision >= maxSegmentCommits {
-		tl.begin(last.Epoch, last.Hold)
+		tl.begin(identity.UUID{}, last.Epoch, last.Hold)
 	}
 	s := &tl.segments[len(tl.segments)-1]
 	if s.note.Revision == 0 || tl.round.writes[s.note.ID] == nil {
@@ -94,7 +95,7 @@ func (tl *timeline) advance(node identity.UUID) *queue.Position {
 func (tl *timeline) hasLost(p *queue.Position) bool {
 	seen, latest := p.Segment, tl.latest()
 	switch {
-	// The node has had no run, or only from another cluster, or before this one was emptied.
+	// The node has had no run, or only from another cluster, as a trial of a backup is, or before this one was emptied.
 	case tl.isEmpty() || seen.Store != latest.Store:
 		return false
 	// After an earlier epoch, all runs went on hold. The highest is invalid, because no hold could follow it.

@@ -33,10 +33,11 @@ type Config struct {
 	Nodes func() (isAlive map[identity.NodeID]bool, incomplete error)
 	// Group returns the present state of the registrars.
 	Group func() Group
-	// Actors, QueueFor and Versions are those of [dispatch.Config]. If Actors is nil, the history keeps no queue and no keys.
+	// Actors, QueueFor, Versions and Fork are those of [dispatch.Config]. Without Actors, the history keeps no queue and no keys.
 	Actors   func(is func(identity.ActorID) bool) []identity.ActorID
 	QueueFor []string
 	Versions func() map[string]string
+	Fork     identity.UUID
 	// IsServer reports whether a node is that of a server, and so may read all runs. It is nil if all nodes may.
 	IsServer func(identity.NodeID) bool
 	// IsTemporary says that the directory of Store does not outlast the machine.

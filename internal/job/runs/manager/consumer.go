@@ -333,7 +333,8 @@ func (c *consumer) nextRequest(room int) *request {
 	if len(req.Wants)+len(req.Ended)+len(req.Returned) == 0 && !req.IsUnsure && !c.owesPosition {
 		return nil
 	}
-	req.Seen, c.owesPosition = c.position.latest.Load(), false
+	seen := c.position.latest.Load()
+	req.Seen, req.SeenElsewhere, c.owesPosition = &seen.Position, seen.Elsewhere, false
 	if len(req.reservations) > 0 {
 		// The answer may bring runs. Cancels and readers of runs that are still unknown wait on this channel.
 		c.pending = make(chan struct{})

@@ -19,8 +19,8 @@ const positionPause = time.Second
 // dispatcher notices that its store has gone back in time. No run waits for its writes. It is safe for concurrent use.
 type positionKeeper struct {
 	notes   *notes.File
-	latest  atomic.Pointer[queue.Position] // Never nil.
-	changed chan struct{}                  // Signals that latest is not saved.
+	latest  atomic.Pointer[queue.Positions] // Never nil.
+	changed chan struct{}                   // Signals that latest is not saved.
 }
 
 func newPositionKeeper(f *notes.File) *positionKeeper {
@@ -29,10 +29,10 @@ func newPositionKeeper(f *notes.File) *positionKeeper {
 	return k
 }
 
-// advance remembers p, unless it is nil.
+// advance remembers p, unless it is nil. Only one goroutine may call it.
 func (k *positionKeeper) advance(p *queue.Position) {
 	if p != nil {
-		k.latest.Store(p)
+		k.latest.Store(new(k.latest.Load().With(*p)))
 		chans.Signal(k.changed)
 	}
 }

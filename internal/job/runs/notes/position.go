@@ -13,8 +13,8 @@ import (
 const positionName = "position"
 
 // LoadPosition returns what a node of this directory has saved last, or zero.
-func (f *File) LoadPosition() queue.Position {
-	var p queue.Position
+func (f *File) LoadPosition() queue.Positions {
+	var p queue.Positions
 	if f == nil {
 		return p
 	}
@@ -25,13 +25,13 @@ func (f *File) LoadPosition() queue.Position {
 	if err != nil {
 		// Log: Until its next queued run, this node cannot show that the store has [gone back](history.md#snapshots).
 		f.dir.log.Warn("position of the store cannot be read", slog.Any("error", err))
-		return queue.Position{}
+		return queue.Positions{}
 	}
 	return p
 }
 
 // SavePosition keeps p for the next node of this directory, and waits for the disk.
-func (f *File) SavePosition(p queue.Position) error {
+func (f *File) SavePosition(p queue.Positions) error {
 	if f == nil || f.dir.cfg.IsTemporary {
 		return nil
 	}
