@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/link/signpost"
 )
 
 const (
@@ -37,7 +38,8 @@ const (
 // So whenever nats.go can reach no broker in its list, the bus adds the forgotten ones that accept
 // connections.
 type brokers struct {
-	given []*url.URL // from DialConfig.URL
+	given []*url.URL     // from DialConfig.URL
+	post  *signpost.Post // if not nil, its advice replaces given
 
 	mu      sync.Mutex    // guards learned
 	learned []learnedAddr // the most recently advertised first
@@ -67,13 +69,15 @@ func newBrokers(urls string) *brokers {
 }
 
 // learn records the addresses that brokers advertise now. It keeps earlier ones for learnedTTL, as far as maxLearned
-// allows. named holds their URLs. Those that were given to the bus are left out, because it keeps them anyway.
+// allows. named holds their URLs. Those that were given to the bus are left out, because it keeps them anyway,
+// unless it has a post.
 func (b *brokers) learn(now time.Time, named []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var all []learnedAddr
 	for _, one := range named {
-		if u, err := url.Parse(one); err == nil && !slices.ContainsFunc(b.given, func(given *url.URL) bool { return given.Host == u.Host }) {
+		u, err := url.Parse(one)
+		if err == nil && (b.post != nil || !slices.ContainsFunc(b.given, func(given *url.URL) bool { return given.Host == u.Host })) {
 			all = append(all, learnedAddr{one, now})
 		}
 	}
@@ -87,27 +91,37 @@ func (b *brokers) learn(now time.Time, named []string) {
 
 // all returns the URLs to try: first the given ones, then the learned ones with the credentials of the first
 // given URL.
-func (b *brokers) all() (urls []string) {
+func (b *brokers) all() []string {
+	urls, _ := b.list()
+	return urls
+}
+
+// list returns the result of all, and how many of them are given or advised.
+func (b *brokers) list() (urls []string, given int) {
+	advice := b.post.Advice()
+	if urls = slices.Clone(advice.Use); b.post == nil {
+		for _, u := range b.given {
+			urls = append(urls, u.String())
+		}
+	}
+	given = len(urls)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, u := range b.given {
-		urls = append(urls, u.String())
-	}
 	for _, one := range b.learned {
-		if u, err := url.Parse(one.url); err == nil {
+		if u, err := url.Parse(one.url); err == nil && !slices.Contains(advice.Use, one.url) && !slices.Contains(advice.Shun, one.url) {
 			u.User = b.given[0].User
 			urls = append(urls, u.String())
 		}
 	}
-	return urls
+	return urls, given
 }
 
 // reachable returns the URLs to try, without the learned addresses for which probe fails. It probes them concurrently.
 // The given addresses always stay, so the result is never empty.
 func (b *brokers) reachable(probe func(addr string) error) []string {
-	urls := b.all()
+	urls, given := b.list()
 	var wg sync.WaitGroup
-	for i := len(b.given); i < len(urls); i++ {
+	for i := given; i < len(urls); i++ {
 		wg.Go(func() {
 			if u, err := url.Parse(urls[i]); err != nil || probe(u.Host) != nil {
 				urls[i] = ""
@@ -198,6 +212,25 @@ func (n *NATS) recordBrokers(conn *nats.Conn) {
 	}
 }
 
+// firstURLs returns the addresses with which a new connection begins.
+func (n *NATS) firstURLs() string {
+	return cmp.Or(strings.Join(n.brokers.post.Advice().Use, ","), n.cfg.servers())
+}
+
+// dropShunned takes the addresses that the cluster has given up out of the pool of conn, which is connected. nats.go
+// would try them first after a loss.
+func (n *NATS) dropShunned(conn *nats.Conn) {
+	shunned := n.brokers.post.Advice().Shun
+	if len(shunned) == 0 || n.isBackup {
+		return
+	}
+	all, current := conn.Servers(), conn.ConnectedUrl()
+	pool := slices.DeleteFunc(slices.Clone(all), func(one string) bool { return one != current && slices.Contains(shunned, one) })
+	if len(pool) > 0 && len(pool) < len(all) {
+		_ = conn.SetServerPool(pool) // It fails only if conn is closed.
+	}
+}
+
 // refreshServerPool is called when no broker in the pool of conn can be reached. It sets the pool to the given
 // addresses and the learned ones that accept connections. It probes them first because nats.go would wait for each
 // silent address in turn, and the addresses of former pods are silent. attempt counts from 1, and gives later probes
@@ -214,7 +247,7 @@ func (n *NATS) refreshServerPool(conn *nats.Conn, attempt int) {
 		}
 		return tcp.Close()
 	})
-	if len(pool) == len(n.brokers.given) && len(pool) == len(conn.Servers()) {
+	if n.brokers.post == nil && len(pool) == len(n.brokers.given) && len(pool) == len(conn.Servers()) {
 		return // The pool already holds exactly the given addresses.
 	}
 	if err := conn.SetServerPool(pool); err != nil && !n.closing.Load() {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
+	"github.com/tandem-actors/tandem/internal/link/signpost"
 )
 
 // With its defaults, nats.go notices a silent server after 4 to 6 minutes and blocks a publisher
@@ -119,8 +120,9 @@ func Dial(ctx context.Context, cfg DialConfig) (*NATS, error) {
 	for wasRefused := false; ; {
 		// Each attempt gets a new bus, so that no state of a failed connection remains.
 		n := &NATS{cfg: cfg, log: cfg.Logger, brokers: newBrokers(cfg.servers()), policy: fitness.PolicyIn(ctx)}
+		n.brokers.post = signpost.In(ctx, cfg.URL)
 		n.failoverHook, n.redialer = newFailoverHook(natsFailover{n}), newRedialer(cfg, n.brokers)
-		conn, err := nats.Connect(cfg.servers(), n.options(n.redialer)...)
+		conn, err := nats.Connect(n.firstURLs(), n.options(n.redialer)...)
 		if err == nil {
 			if err = n.start(conn); err == nil {
 				return n, nil

@@ -71,7 +71,7 @@ func (n *NATS) closed(old *nats.Conn) {
 	n.log.Error("broker ended the connection; a new one replaces it", slog.Any("error", err))
 	// The gate stays shut until all subscriptions are attached to the new connection.
 	gated := &gatedDialer{next: n.redialer}
-	conn, err := nats.Connect(n.cfg.servers(), append(n.options(gated), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
+	conn, err := nats.Connect(n.firstURLs(), append(n.options(gated), nats.RetryOnFailedConnect(true), nats.ConnectHandler(n.reconnected))...)
 	if err != nil {
 		// Connect can fail here only for invalid options, and Dial has checked them.
 		// Log: Restart the process, and report this.

@@ -29,6 +29,7 @@ func (n *NATS) startPings() {
 				return
 			}
 			if conn := n.conn.Load(); conn.IsConnected() { // It may wait for a reconnect, which replaces the socket.
+				n.dropShunned(conn)
 				n.socket.Load().ping(func() error { return conn.FlushTimeout(2 * (pongTimeout + lag.MaxSlack)) })
 			}
 		}

@@ -46,7 +46,7 @@
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
 // restore of a history must bring back no token and no machine. backup.go saves and restores them on request, and
-// copied.go keeps a copy from passing for its original, by the files server.json, restored and fork in the state directory.
+// copied.go keeps a copy from passing for its original, by the files server.json and restored in the state directory.
 //
 // # Files
 //

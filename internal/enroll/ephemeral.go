@@ -152,7 +152,8 @@ func (m *Member) Rejoin(ctx context.Context, token string, a Applicant) error {
 // enrollAtAny returns the grant of the first server that gives one. A refusal says more than that a server is away, so it
 // is preferred as the error.
 func (m *Member) enrollAtAny(ctx context.Context, kind Kind, secret string, a Applicant) (_ *Grant, failure error) {
-	for i := range m.Servers {
+	usable, _ := m.usable()
+	for _, i := range usable {
 		c := m.clientOf(i)
 		c.Applicant = a
 		g, err := c.Enroll(ctx, kind, secret)

@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -9,10 +10,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/link/tunnel"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
+
+// Limit (cluster): Servers whose addresses a machine remembers: {}. It also finds the others while it is connected.
+const maxSaved = 32
 
 // A Member is what a machine that has joined remembers of its cluster.
 type Member struct {
@@ -23,10 +26,24 @@ type Member struct {
 	Servers []Server `json:"servers"`
 	// Route leads to the first of them. Release 0.4 ignores it, and saves none.
 	Route Route `json:"route,omitzero"`
+	// Rival is the id of a restored server that has run beside the cluster, at one of its addresses. Label and Left are
+	// those of [Member.Homes]. Release 0.6 drops all three.
+	Rival string `json:"rival,omitempty"`
+	Label string `json:"label,omitempty"`
+	Left  []Home `json:"left,omitempty"`
 
 	dir        string
 	isBorrowed bool     // Another process owns dir, so nothing is written there.
 	standing   Standing // As the last server has said.
+	text       []byte   // What was last read or written.
+	isUnsaved  bool     // That write has failed.
+
+	// These slices are replaced, and never modified, so copies may share them.
+	confirmed   []string // The host:port of each API at which the cluster has answered in the last Refresh.
+	strangers   []string // The places of those Servers at which another cluster has answered.
+	heard       []Server // The sender of a notice that the next Refresh must judge.
+	dropped     []string // The URLs of the NATS servers that have lately left the list.
+	isNamedGone bool     // The named server is silent, and the others do not list it.
 }
 
 // OpenMember returns what the machine with that state directory remembers. The error matches [ErrNoState] if it has
@@ -71,22 +88,30 @@ func openMemberAt(dir string) (*Member, error) {
 		case len(m.Servers) == 0:
 			return nil, errors.New("it names no server")
 		}
+		m.text = encodeJSON(m)
 		return m, nil
 	})
 }
 
 // SaveMember stores what a join token has yielded. It replaces what an earlier token of the same cluster has.
 func SaveMember(stateDir, token string, g *Grant, r Route) (*Member, error) {
-	m := &Member{Version: formatVersion, Token: hashOf(token), Servers: g.Servers, Route: r, dir: KeysIn(stateDir)}
-	m.standing = g.Standing
+	m := &Member{Version: formatVersion, Token: hashOf(token), Route: r, dir: KeysIn(stateDir), standing: g.Standing}
+	m.Servers = g.Servers[:min(len(g.Servers), maxSaved)]
 	m.Pin, _ = PinIn(token) // It has verified the server.
+	before, missing := OpenMember(stateDir)
+	if missing == nil {
+		before.moveHome(r.Addr, g.Servers)
+		m.Label, m.Left = before.Label, before.Left
+	}
+	m.text = encodeJSON(m)
+	m.confirmNamed()
 	fill := func(dir string) error {
 		if err := writeFiles(dir, map[string]string{keys.Node: g.NodeKey, caFile: g.Authority}); err != nil {
 			return err
 		}
-		return writeFile(dir, clusterFile, encodeJSON(m)) // Last, because it says that the token need not be sent again.
+		return writeFile(dir, clusterFile, m.text) // Last, because it says that the token need not be sent again.
 	}
-	if _, err := OpenMember(stateDir); err == nil {
+	if missing == nil {
 		return m, fill(m.dir)
 	}
 	return m, createKeys(m.dir, fill)
@@ -98,56 +123,17 @@ func (m *Member) HasUsed(token string) bool { return m.Token == hashOf(token) }
 // Address returns the host:port of the server that the user has named.
 func (m *Member) Address() string { return cmp.Or(m.Route.Addr, m.Servers[0].At(m.Servers[0].API)) }
 
-// URLs returns the addresses of the cluster's NATS servers, or of the tunnels to them, with commas between them.
-func (m *Member) URLs() string {
-	var urls []string
-	for _, route := range m.Tunnels() {
-		urls = append(urls, route.URL)
-	}
-	if urls == nil {
-		for _, s := range m.Servers {
-			urls = append(urls, "tls://"+s.At(s.NATS))
-		}
-	}
-	return strings.Join(urls, ",")
-}
-
-// Hops returns the hosts that the machine dials: its proxy, or else its servers.
-func (m *Member) Hops() (hosts []string) {
-	if m.Route.IsProxied {
-		if proxy := proxyFor(m.Address()); proxy != nil {
-			return []string{proxy.Hostname()}
-		}
-	}
-	for _, s := range m.Servers {
-		hosts = append(hosts, s.Host)
-	}
-	return hosts
-}
-
-// Tunnels returns the tunnels to the cluster's NATS servers, or nil if the machine needs none. If the user's address
-// has another port than its server, something in between chooses among the servers.
-func (m *Member) Tunnels() (all []tunnel.Route) {
-	if !m.Route.IsTunneled {
-		return nil
-	}
-	c := m.Route.client(m.Pin)
-	all = append(all, c.tunnel())
-	if c.Addr != m.Servers[0].At(m.Servers[0].API) {
-		return all
-	}
-	for _, s := range m.Servers[1:] {
-		if s.HasOnePort {
-			c.Addr = s.At(s.API)
-			all = append(all, c.tunnel())
-		}
-	}
-	return all
-}
-
 // Move makes the server at the first of addrs that answers the one that the user has named, if it belongs to the cluster.
 // If that server refuses a key that another server knows, the machine keeps the server that it has.
+//
+// An address that the user has named before may be left in a unit file, long after its server was retired. So it counts
+// no more than the other saved ones.
 func (m *Member) Move(ctx context.Context, addrs []string) error {
+	if len(m.Servers) > 1 && slices.ContainsFunc(addrs, func(addr string) bool { return ClientAt(addr, m.Pin).Addr == m.Address() }) {
+		if err := m.Refresh(ctx); m.isNamedStranger() || err == nil && !m.isNamedConfirmed() {
+			return err
+		}
+	}
 	c, err := Choose(ctx, Clients(addrs, m.Pin))
 	if err != nil {
 		return err
@@ -165,10 +151,27 @@ func (m *Member) Move(ctx context.Context, addrs []string) error {
 // Resume learns of new servers and of the standing of the machine's key at startup. It also finds out whether a tunnel
 // is still the way to NATS.
 func (m *Member) Resume(ctx context.Context) error {
-	if m.Route.IsTunneled {
-		_ = m.moveTo(ctx, m.Route.client(m.Pin)) // Refresh says if the server is away.
+	err := m.Refresh(ctx)
+	if !m.Route.IsTunneled || m.isNamedStranger() || err == nil && !m.isNamedConfirmed() {
+		return err
 	}
-	return m.Refresh(ctx)
+	if m.moveTo(ctx, m.clientOf(0)) == nil && err != nil { // It waits for a server that is starting.
+		return m.Refresh(ctx)
+	}
+	return err
+}
+
+func (m *Member) isNamedStranger() bool { return slices.Contains(m.strangers, m.Servers[0].place()) }
+
+func (m *Member) isNamedConfirmed() bool {
+	return slices.Contains(m.confirmed, m.Servers[0].At(m.Servers[0].API))
+}
+
+// confirmNamed notes that the named server has just answered for the machine's cluster.
+func (m *Member) confirmNamed() {
+	named := m.Servers[0]
+	m.confirmed = append(without(m.confirmed, named.At(named.API)), named.At(named.API))
+	m.strangers, m.isNamedGone = without(m.strangers, named.place()), false
 }
 
 // moveTo saves the server of c as the one that the user has named, with the route to its NATS. If its host is new, it
@@ -191,38 +194,9 @@ func (m *Member) moveTo(ctx context.Context, c Client) error {
 	if err != nil && info.Port == PortAll { // The machine keeps the way that has worked.
 		return err
 	}
+	m.moveHome(route.Addr, info.Servers)
+	defer m.confirmNamed()
 	return m.save(info.Servers, route)
-}
-
-// Refresh learns of new servers, and of the standing of the machine's key, from the first server that knows the key, or
-// else from the first that answers. If none answers, it returns the error of the first.
-func (m *Member) Refresh(ctx context.Context) (first error) {
-	password, err := m.password()
-	if err != nil {
-		return err
-	}
-	var servers []Server
-	hasAnswer := false
-	for i, s := range m.Servers {
-		info, err := m.clientOf(i).standing(ctx, password)
-		if err != nil {
-			first = cmp.Or(first, err)
-			continue
-		}
-		// A server lacks a valid key if it was away when the machine joined, or if its disk is full.
-		knowsKey := !info.Standing.IsUnknown
-		if knowsKey || !hasAnswer {
-			hasAnswer = true
-			m.standing, servers = info.Standing, mergeServers(m.Servers[0], s, info.Servers)
-		}
-		if knowsKey {
-			break
-		}
-	}
-	if !hasAnswer {
-		return first
-	}
-	return m.save(servers, m.Route)
 }
 
 // hasCode reports whether err is a problem with that code.
@@ -232,30 +206,45 @@ func hasCode(err error, code string) bool {
 }
 
 // clientOf returns the client for the server with that index.
-func (m *Member) clientOf(i int) Client {
-	r := Route{Addr: m.Servers[i].At(m.Servers[i].API), IsProxied: m.Route.IsProxied}
+func (m *Member) clientOf(i int) Client { return m.clientFor(i, m.Servers[i]) }
+
+// clientFor returns the client for s. With the index 0, it is the server that the user has named.
+func (m *Member) clientFor(i int, s Server) Client {
+	r := Route{Addr: s.At(s.API), IsProxied: m.Route.IsProxied}
 	if i == 0 {
 		r.Addr = m.Address()
 	}
 	return r.client(m.Pin)
 }
 
-// mergeServers returns the list that asked has sent, but with named first, and at the address that the user has given.
-func mergeServers(named, asked Server, sent []Server) []Server {
-	if asked == named {
-		return sent
-	}
-	others := slices.DeleteFunc(sent, func(s Server) bool { return s.Name == named.Name })
-	return append([]Server{named}, others...)
-}
-
+// save replaces the servers and the route, and writes the member if it has changed. Each call repeats a write that has
+// failed, but only the first returns the error.
 func (m *Member) save(servers []Server, r Route) error {
-	if slices.Equal(servers, m.Servers) && r == m.Route {
-		return nil
+	servers = slices.Clone(servers[:min(len(servers), maxSaved)])
+	// Each server names itself first, and without its serial. Neither must cause a write.
+	for i := range servers {
+		servers[i].Serial = 0
 	}
+	slices.SortStableFunc(servers[1:], func(a, b Server) int { return strings.Compare(a.Name, b.Name) })
+	for i, s := range m.Servers {
+		// The server that answers behind a load balancer has not left. Advice passes over those that are still listed.
+		if s.Serial = 0; !slices.Contains(servers, s) && (i == 0 || s.Name != servers[0].Name) {
+			m.dropped = append(without(m.dropped, s.natsURL()), s.natsURL())
+		}
+	}
+	m.dropped = m.dropped[max(0, len(m.dropped)-2*maxSaved):]
+	m.strangers = slices.DeleteFunc(slices.Clone(m.strangers), func(place string) bool {
+		return !slices.ContainsFunc(servers, func(s Server) bool { return s.place() == place })
+	})
 	m.Servers, m.Route = servers, r
-	if m.isBorrowed {
+	text := encodeJSON(m)
+	isNew := !bytes.Equal(text, m.text)
+	if m.isBorrowed || !isNew && !m.isUnsaved {
 		return nil
 	}
-	return writeFile(m.dir, clusterFile, encodeJSON(m))
+	err := writeFile(m.dir, clusterFile, text)
+	if m.text, m.isUnsaved = text, err != nil; !isNew {
+		return nil
+	}
+	return err
 }

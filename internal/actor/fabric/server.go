@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
+	"github.com/tandem-actors/tandem/internal/link/signpost"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -40,6 +41,9 @@ func OpenAtServer(ctx context.Context, r membership.Request) (*Fabric, error) {
 // dialNATS connects to NATS. uplink may be nil. A refusal matches [fault.ErrDenied], and the lack of an answer
 // [fault.ErrUnreachable].
 func dialNATS(ctx context.Context, cfg transport.DialConfig, uplink *membership.Uplink) (*transport.NATS, error) {
+	if uplink != nil {
+		ctx = signpost.With(ctx, uplink.Post)
+	}
 	bus, err := transport.Dial(ctx, cfg)
 	for uplink != nil && isOutOfDate(err) && sleep.For(ctx, RetryPause) == nil {
 		bus, err = transport.Dial(ctx, cfg)

@@ -9,9 +9,11 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/link/signpost"
 	"github.com/tandem-actors/tandem/internal/link/tunneling"
 )
 
@@ -48,14 +50,17 @@ type Joiner struct {
 	log      *slog.Logger
 	moveHint string // how a program gets a new address; empty in a command
 
-	dir     string         // has the directory of keys; empty if the keys are borrowed
-	hostDir string         // with a shared home, where this host may get keys of its own; otherwise empty
-	addrs   []string       // cfg.Addrs, or the address that the machine remembers
-	member  *enroll.Member // nil until the machine has joined
-	absence error          // why the machine has had to wait for a server, or nil
-	urls    string         // those of the member at the start
-	tunnels tunnels
-	expiry  expiry
+	dir       string                 // has the directory of keys; empty if the keys are borrowed
+	hostDir   string                 // with a shared home, where this host may get keys of its own; otherwise empty
+	addrs     []string               // cfg.Addrs, or the address that the machine remembers
+	member    *enroll.Member         // nil until the machine has joined
+	absence   error                  // why the machine has had to wait for a server, or nil
+	urls      string                 // those of the member at the start
+	post      *signpost.Post         // nil with tunnels
+	notice    atomic.Pointer[[]byte] // the latest list of servers that Stay has not seen
+	strangers []string               // the addresses of other clusters that were logged
+	tunnels   tunnels
+	expiry    expiry
 }
 
 // Open chooses the directories of the machine. It does not use the network. The caller must close the result.
@@ -95,12 +100,16 @@ func (j *Joiner) NodeDir() string { return j.nodeDir }
 // URLs returns the NATS servers that the machine knew when it connected.
 func (j *Joiner) URLs() string { return j.urls }
 
+// Homes is [enroll.Member.Homes], for a machine that has connected.
+func (j *Joiner) Homes() (label string, earlier []string) { return j.member.Homes() }
+
 // TunnelEnds returns what lets a node reach the nodes of servers through their one port.
 func (j *Joiner) TunnelEnds() tunneling.Ends { return tunneling.Ends{Dial: j.tunnels.dialNode} }
 
 // Access is what a node needs to enter the cluster of its machine.
 type Access struct {
-	URLs       string // of the NATS servers, or of local tunnels to them
+	URLs       string         // of the NATS servers, or of local tunnels to them
+	Post       *signpost.Post // keeps URLs up to date; nil with tunnels
 	IsTunneled bool
 	Keys       string // a directory
 	Boot       string // identifies this boot of the system, if the key is on a local disk
@@ -126,8 +135,12 @@ func (j *Joiner) openRoute(ctx context.Context, a Access) (_ Access, err error) 
 	}
 	j.urls = j.member.URLs()
 	a.URLs, a.IsTunneled = j.urls, j.member.Route.IsTunneled
+	if !a.IsTunneled {
+		j.post = signpost.New(j.urls, j.member.Advice())
+		a.Post = j.post
+	}
+	j.followServers()
 	if a.IsTunneled {
-		j.tunnels.set(j.member.Tunnels())
 		a.URLs, err = j.tunnels.open(ctx, j.log)
 	}
 	return a, err

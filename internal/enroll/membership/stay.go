@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -19,7 +20,7 @@ const (
 	cutOffPause = 500 * time.Millisecond
 )
 
-// Stay keeps the addresses of the servers up to date for the tunnels and the next start. It returns nil when ctx is
+// Stay keeps the addresses of the servers up to date for the connections and the next start. It returns nil when ctx is
 // done, or an error when the machine was removed.
 func (j *Joiner) Stay(ctx context.Context, isConnected func() bool) error {
 	for last, pause := time.Now(), time.Duration(0); sleep.For(ctx, cutOffPause) == nil; {
@@ -27,14 +28,14 @@ func (j *Joiner) Stay(ctx context.Context, isConnected func() bool) error {
 		if isConnected() {
 			due, pause = refreshInterval, 0
 		}
-		if time.Since(last) < due {
+		if needsRefresh := j.takeNotice(); !needsRefresh && time.Since(last) < due {
 			continue
 		}
 		if err := j.member.Refresh(ctx); err != nil {
 			j.log.Debug("addresses of the servers not refreshed", slog.String("error", err.Error()))
 		}
 		last, pause = time.Now(), min(max(2*pause, cutOffPause), refreshInterval)
-		j.tunnels.set(j.member.Tunnels())
+		j.followServers()
 		if err := j.followStanding(ctx); err != nil {
 			return err
 		}
@@ -46,6 +47,41 @@ func (j *Joiner) Stay(ctx context.Context, isConnected func() bool) error {
 		}
 	}
 	return nil
+}
+
+// Hear takes a message from [enroll.ServersSubject] for [Joiner.Stay]. Any goroutine may call it.
+func (j *Joiner) Hear(_, _ string, notice []byte) { j.notice.Store(new(slices.Clone(notice))) }
+
+// takeNotice saves the list that a server has sent, if there is a new one. It reports whether the servers must be asked.
+func (j *Joiner) takeNotice() (needsRefresh bool) {
+	notice := j.notice.Swap(nil)
+	if notice == nil {
+		return false
+	}
+	needsRefresh, err := j.member.Hear(*notice)
+	if err != nil {
+		j.log.Debug("addresses of the servers not refreshed", slog.String("error", err.Error()))
+	}
+	j.followServers()
+	return needsRefresh
+}
+
+// followServers gives the connections of the machine the servers that it knows now.
+func (j *Joiner) followServers() {
+	if j.post != nil {
+		j.post.Set(j.member.Advice())
+	} else if routes := j.member.Tunnels(); routes != nil { // The ports of open tunnels need a route.
+		j.tunnels.set(routes)
+	}
+	strangers := j.member.Strangers()
+	for _, addr := range strangers {
+		if !slices.Contains(j.strangers, addr) {
+			// Log: A saved address leads to another cluster, or to a trial of a backup, so the machine does not use it. To move
+			// the machine to a restored server, give `tandem join` a new token from that server.
+			j.log.Warn("another cluster has the address of a server", slog.String("addr", addr))
+		}
+	}
+	j.strangers = strangers
 }
 
 // followStanding acts on what a server has last said about the machine's key. It fails if the machine was removed.

@@ -51,8 +51,14 @@ type Uplink struct {
 	wg      sync.WaitGroup
 
 	mu    sync.Mutex // Guards what follows.
-	nodes map[identity.UUID]transport.Bus
+	nodes map[identity.UUID]follower
 	stop  context.CancelFunc // Ends the goroutines. It is nil before the first node.
+}
+
+// A follower is a node that uses an [Uplink].
+type follower struct {
+	bus         transport.Bus
+	unsubscribe func() // nil if it hears of no servers
 }
 
 // Dial joins the cluster of a server, and waits for that until the deadline of ctx. The caller must close the result.
@@ -60,7 +66,7 @@ func Dial(ctx context.Context, r Request) (*Uplink, error) {
 	deadline, _ := ctx.Deadline()
 	j := &Joiner{ExpectsServer: true, timeout: time.Until(deadline), log: r.Logger, moveHint: "put that into Join or $TANDEM_CLUSTER"}
 	j.cfg = Config{Token: strings.TrimSpace(r.Token), Name: r.Name}
-	u := &Uplink{joiner: j, Server: address.Hide(r.Join), Ends: j.TunnelEnds(), nodes: make(map[identity.UUID]transport.Bus)}
+	u := &Uplink{joiner: j, Server: address.Hide(r.Join), Ends: j.TunnelEnds(), nodes: make(map[identity.UUID]follower)}
 	u.Removed, u.remove = context.WithCancelCause(context.Background())
 	if err := u.connect(ctx, r); err != nil {
 		return nil, errors.Join(u.Explain(ctx, err), u.Close())
@@ -69,6 +75,7 @@ func Dial(ctx context.Context, r Request) (*Uplink, error) {
 		limited, stop := context.WithTimeout(ctx, time.Until(deadline)/3)
 		defer stop()
 		u.PolicyErr = j.member.Refresh(limited)
+		j.followServers()
 	}
 	u.Policy, u.Hops = j.policy(), j.member.Hops()
 	u.atStart = j.member.Copy()
@@ -147,9 +154,11 @@ func (u *Uplink) Close() error {
 
 // Add keeps the machine in step with its servers for a node that has connected with bus, until that calls [Uplink.Drop].
 func (u *Uplink) Add(node identity.UUID, bus transport.Bus) {
+	// Without the subscription, the machine still asks for the servers from time to time.
+	unsubscribe, _ := bus.Subscribe(enroll.ServersSubject(identity.DefaultRealm, node.String()), "", u.joiner.Hear)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.nodes[node] = bus
+	u.nodes[node] = follower{bus, unsubscribe}
 	if u.stop != nil {
 		return
 	}
@@ -165,16 +174,20 @@ func (u *Uplink) Add(node identity.UUID, bus transport.Bus) {
 // Drop undoes Add.
 func (u *Uplink) Drop(node identity.UUID) {
 	u.mu.Lock()
-	defer u.mu.Unlock()
+	f := u.nodes[node]
 	delete(u.nodes, node)
+	u.mu.Unlock()
+	if f.unsubscribe != nil {
+		f.unsubscribe()
+	}
 }
 
 // isConnected reports whether all nodes have their connections to NATS.
 func (u *Uplink) isConnected() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for _, bus := range u.nodes {
-		if bus.Err() != nil {
+	for _, f := range u.nodes {
+		if f.bus.Err() != nil {
 			return false
 		}
 	}

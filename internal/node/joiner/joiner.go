@@ -79,6 +79,8 @@ func (j *Joiner) Run(ctx context.Context, cfg runner.Config) error {
 	removed := make(chan struct{})
 	uplink := runner.Uplink{
 		URLs:       access.URLs,
+		Post:       access.Post,
+		Hear:       j.Hear,
 		IsTunneled: access.IsTunneled,
 		Tunnels:    j.TunnelEnds(),
 		Keys:       access.Keys, // A host that shares its home may just have got keys of its own.
@@ -93,6 +95,7 @@ func (j *Joiner) Run(ctx context.Context, cfg runner.Config) error {
 			})
 		},
 	}
+	uplink.Home, uplink.EarlierHomes = j.Homes()
 	if err = n.Run(ctx, uplink); errors.As(err, new(*runner.JoinError)) && j.RejoinIfExpired(ctx) {
 		err = n.Run(ctx, uplink)
 	}

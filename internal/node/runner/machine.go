@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
 // adoptMachine sets the uplink of a program that has joined a server through its own [cluster.Config]. Its node then obeys
@@ -22,4 +24,16 @@ func (n *Node) adoptMachine(ctx context.Context) (_ context.Context, release fun
 		stop(nil)
 		return context.Cause(u.Removed)
 	}
+}
+
+// hearServers passes the lists of servers that the node gets on to its uplink, until stop is called.
+func (n *Node) hearServers() (stop func()) {
+	if n.uplink.Hear != nil {
+		subject := enroll.ServersSubject(n.cfg.Realm, n.cluster.ID().Node.UUID.String())
+		// After a failure, the machine still asks for the servers from time to time.
+		if stop, err := queue.ClientOf(n.cluster.Journal()).Bus.Subscribe(subject, "", n.uplink.Hear); err == nil {
+			return stop
+		}
+	}
+	return func() {}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/job/runs/succession"
+	"github.com/tandem-actors/tandem/internal/link/signpost"
 	"github.com/tandem-actors/tandem/internal/link/tunneling"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
@@ -61,6 +62,13 @@ type ReadyNode interface {
 type Uplink struct {
 	// URLs lead to the NATS of the servers, and replace the URL of the [Config].
 	URLs string
+	// Post keeps URLs up to date. It may be nil.
+	Post *signpost.Post
+	// Hear takes the messages of [enroll.ServersSubject]. It may be nil.
+	Hear func(subject, reply string, data []byte)
+	// Home and EarlierHomes are the results of [enroll.Member.Homes].
+	Home         string
+	EarlierHomes []string
 	// IsTunneled says that they lead through a tunnel.
 	IsTunneled bool
 	// Tunnels carry the direct connections between a machine and the node of a server.
@@ -125,6 +133,9 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 	n.uplink = uplink
 	n.cfg.serverURLs, n.cfg.tunnels = uplink.URLs, uplink.Tunnels
 	n.cfg.Keys = cmp.Or(uplink.Keys, n.cfg.Keys)
+	if n.successor != nil && uplink.Home != "" {
+		n.successor.MoveTo(uplink.Home, uplink.EarlierHomes)
+	}
 	unlock, err := n.openLogs()
 	if err != nil {
 		return err
@@ -143,7 +154,7 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 			return err
 		}
 	}
-	if n.cluster, err = n.cfg.Join(ctx, n.log); err != nil {
+	if n.cluster, err = n.cfg.Join(signpost.With(ctx, uplink.Post), n.log); err != nil {
 		return &JoinError{err}
 	}
 	ctx, release := n.adoptMachine(ctx)
@@ -154,6 +165,7 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 		return errors.Join(err, n.cluster.Close())
 	}
 	defer unfollow()
+	defer n.hearServers()()
 	if bus, ok := queue.ClientOf(n.cluster.Journal()).Bus.(transport.Bus); ok && uplink.Joined != nil {
 		uplink.Joined(func() bool { return bus.Err() == nil })
 	}

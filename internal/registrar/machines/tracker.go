@@ -74,6 +74,8 @@ type Tracker struct {
 	unsaved      map[string]record     // What the store may lack, by the hash of the machine.
 	isSettled    map[string]bool       // It has each removed machine that the tracker has heard of.
 	resets       resets
+	notice       []byte              // The list of servers that was sent last.
+	told         map[Login]time.Time // The nodes that have got it, and the time of their description then.
 }
 
 type described struct {
@@ -99,7 +101,9 @@ func Start(cfg Config) (*Tracker, error) {
 	t.stop = func() { cancel(); unsubscribe(); stopAnswering() }
 	cfg.Service.OnRemoval(t.disconnectRemoved)
 	cfg.Service.SetUseCheck(t.isUsedElsewhere)
-	t.running.Go(func() { repeat(ctx, func() { t.scanClients(time.Now()); t.disconnectRemoved(); t.sendCordons() }) })
+	t.running.Go(func() {
+		repeat(ctx, func() { t.scanClients(time.Now()); t.disconnectRemoved(); t.sendCordons(); t.sendServers() })
+	})
 	// Saving has its own goroutine, so that a slow store cannot delay the disconnecting of removed machines.
 	t.running.Go(func() { repeat(ctx, func() { t.store(ctx); t.expire(ctx, time.Now()) }) })
 	return t, nil
@@ -111,6 +115,7 @@ func newTracker(cfg Config) *Tracker {
 	t := &Tracker{cfg: cfg, descriptions: make(map[identity.UUID]described), present: make(map[Login]observation)}
 	t.unsaved = make(map[string]record)
 	t.departed = make(map[Login]observation)
+	t.told = make(map[Login]time.Time)
 	t.isSettled = make(map[string]bool)
 	for _, m := range cfg.Service.State.Roster().Machines {
 		if m.IsRemoved() { // An earlier start may not have finished that.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,6 +49,7 @@ type Dir struct {
 	log     *slog.Logger
 	machine provenance.Machine
 	seen    map[string]bool // The names of the files that Scan is done with.
+	earlier []string        // See MoveTo.
 
 	// Tests let these fail.
 	write   func(*os.File, []byte) (int, error)
@@ -83,8 +85,10 @@ type Left struct {
 	Results    []queue.Result                       // Those of [File.LeaveResults].
 	Begun      map[identity.UUID]*journal.RunRecord // The runs without an end, as [File.Begin] has got them.
 
-	path    string
-	changed time.Time
+	realm, cluster string // Those of its Config.
+	isOfEarlier    bool   // Its cluster is one that the machine has left, and may still need the file.
+	path           string
+	changed        time.Time
 }
 
 // Scan returns the files in d in which other node processes recorded the starts and ends of their runs, and which they
@@ -144,9 +148,20 @@ func (d *Dir) read(path string) (*Left, error) {
 	// tells a crash from a reboot or a copied file.
 	left := c.leftAt(d.provenanceOf(disk, lockErr == nil))
 	left.path, left.changed = path, info.ModTime()
-	left.MayBeOfOtherCluster = c.Realm != d.cfg.Realm || c.Cluster != d.cfg.Cluster
+	left.realm, left.cluster = c.Realm, c.Cluster
+	d.Place(left)
 	d.warn(left, c.isDamaged)
 	return left, nil
+}
+
+// MoveTo replaces the Cluster of d's [Config], before [Dir.Create]. That cluster may have been restored from one of
+// earlier, so it gets their notes. But it may be only a trial, so those notes stay.
+func (d *Dir) MoveTo(cluster string, earlier []string) { d.cfg.Cluster, d.earlier = cluster, earlier }
+
+// Place decides whether left is of d's cluster. It must be called again after [Dir.MoveTo].
+func (d *Dir) Place(left *Left) {
+	left.isOfEarlier = slices.Contains(d.earlier, left.cluster)
+	left.MayBeOfOtherCluster = left.realm != d.cfg.Realm || left.cluster != d.cfg.Cluster && !left.isOfEarlier
 }
 
 // statCurrent returns the FileInfo of disk, or [statedir.ErrInUse] if another file took its name since it was opened. A
@@ -211,7 +226,7 @@ func (l *Left) Age() time.Duration { return time.Since(l.changed) }
 // last change, because it may still be needed there.
 func (l *Left) Discard() error {
 	// The fate of that node is Unknown if the file may be a copy, or from another machine.
-	if (l.Fate == provenance.Unknown || l.MayBeOfOtherCluster) && l.Age() < keepForeign {
+	if (l.Fate == provenance.Unknown || l.MayBeOfOtherCluster || l.isOfEarlier) && l.Age() < keepForeign {
 		return nil
 	}
 	return remove(l.path)

@@ -28,7 +28,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		return fmt.Errorf("look for its runs: %w", err)
 	}
 	// The runs of another cluster must not enter this store. discard leaves such a file alone until it is old.
-	if p.MayBeOfOtherCluster && len(p.Ends)+len(p.Begun) > 0 {
+	if p.MayBeOfOtherCluster && len(p.Ends)+len(p.Begun)+len(p.Results) > 0 {
 		// Log: The predecessor `node` had another address, keys or realm, and this cluster knows none of its runs. Its notes
 		// wait for 30 days for a start with the earlier settings.
 		s.log.Warn("notes are from another cluster", slog.String("node", p.Node.String()))
@@ -117,6 +117,9 @@ func (p *predecessor) recognize(ctx context.Context, q *queue.Client) error {
 	ids := slices.Collect(maps.Keys(p.Begun))
 	for i := range p.Ends {
 		ids = append(ids, p.Ends[i].Run.ID)
+	}
+	for i := range p.Results {
+		ids = append(ids, p.Results[i].Run)
 	}
 	for _, id := range ids {
 		// Await serves as a lookup here. With Left set, it is answered at once, and an unknown run is refused.

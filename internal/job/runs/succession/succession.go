@@ -19,6 +19,8 @@
 //	S4  Notes stay until the store has all that they prove.
 //	S5  If a node has changed its address, keys or realm, ends are delivered only to a
 //	    store that has one of their runs on that instance.
+//	S6  A restored cluster gets the notes from its original, and they stay for that. The
+//	    original gets none from its copy.
 package succession
 
 import (
@@ -85,6 +87,14 @@ func Begin(ctx context.Context, cfg notes.Config, log *slog.Logger) *Successor {
 	}
 	s.scanAndKill(ctx)
 	return s
+}
+
+// MoveTo is [notes.Dir.MoveTo], for a node that learns its cluster only after Begin.
+func (s *Successor) MoveTo(cluster string, earlier []string) {
+	s.dir.MoveTo(cluster, earlier)
+	for _, p := range s.unsettled {
+		s.dir.Place(p.Left)
+	}
 }
 
 // CreateNotes starts the notes of node, which runs in this process. The caller must close them.

@@ -38,7 +38,9 @@ type scene struct {
 	needs   []queue.ResultNeed // Nil is the answer of release 0.6.0.
 	log     *slog.Logger
 
-	realm, cluster string       // Of the successor.
+	realm, cluster string // Of the successor.
+	home           string // For its MoveTo, with earlier.
+	earlier        []string
 	stored         *journal.Run // What the store says about run 1.
 }
 
@@ -106,6 +108,9 @@ func (s *scene) succeed(change ...func(*predecessor)) string {
 		return 0, s.killErr
 	}
 	next.scanAndKill(ctx)
+	if s.home != "" {
+		next.MoveTo(s.home, s.earlier)
+	}
 	for _, f := range change {
 		f(next.unsettled[0])
 	}
@@ -232,5 +237,24 @@ func TestSuccessor_offersLargeResultsBeforeTheEnds(t *testing.T) {
 		if !strings.Contains(logged.String(), `level=ERROR msg="result is too large`) {
 			t.Errorf("the log lacks the refusal: %s", &logged)
 		}
+	})
+}
+
+func TestSuccessor_S6_keepsTheNotesOfATrialApart(t *testing.T) {
+	t.Parallel()
+	inScene(t, func(s *scene) {
+		s.home, s.earlier = "trial", []string{""}
+		s.takes(allSteps)
+		s.home = ""
+		s.takes(allSteps) // The original still gets them.
+		s.takes("")
+
+		trial := Begin(s.t.Context(), notes.Config{Path: s.path}, quiet)
+		trial.MoveTo("trial", []string{""})
+		f := trial.CreateNotes(crashed)
+		f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}}, nil)
+		f.Close(notes.Unfinished)
+		s.stored = new(journal.Run) // The run still waits in the original.
+		s.takes("kill")
 	})
 }
