@@ -27,12 +27,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/backend"
 	gateway "github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
 const (
-	// learnEvery is how often a client asks for the servers of its cluster.
+	// learnEvery is how often a client asks for the servers of its cluster, if no answer says that they have changed.
 	learnEvery = time.Minute
 	// learnTimeout is how long that may delay a request.
 	learnTimeout = 2 * time.Second
@@ -51,7 +53,7 @@ type Config struct {
 }
 
 // A Client is a connection to a cluster. It learns the other servers from the first one that answers, and goes to those
-// when that fails. It is safe for concurrent use.
+// when that fails. If it uses a saved login, it keeps them there. It is safe for concurrent use.
 type Client struct{ session *session }
 
 // New returns a client, which the caller must close. It does not connect, so only a request shows a wrong token, with
@@ -95,6 +97,9 @@ type session struct {
 
 	knowsAuthority bool                      // Only then can it verify further servers.
 	learnedAt      atomic.Pointer[time.Time] // nil until a server has answered.
+	stamp          webcore.ListStamp
+	savedStamp     atomic.Pointer[string] // That of the servers in the saved login. It is never nil.
+	login          logins.Cluster         // As it was found. It never changes.
 }
 
 func openSession(cfg Config) (*session, error) {
@@ -114,10 +119,13 @@ func openSession(cfg Config) (*session, error) {
 	gw.Trust(trust)
 	gw.WorkFor(gateway.ParentOfProcess())
 	gw.Expect() // A program may start before its servers.
-	s := &session{gateway: gw, knowsAuthority: trust != nil && strings.HasPrefix(login.Gateway, "https://")}
+	s := &session{gateway: gw, login: login, knowsAuthority: trust != nil && strings.HasPrefix(login.Gateway, "https://")}
+	s.savedStamp.Store(new(login.Stamp))
 	if s.knowsAuthority {
 		gw.FailOverTo(login.Gateways)
 		gw.Prefer(login.Preferred)
+		s.stamp.Set(login.Stamp)
+		gw.WatchServers(&s.stamp)
 	}
 	if name, _, hasName := strings.Cut(login.Token, "~"); hasName && !gw.IsAt(os.Getenv(grant.EnvGateway)) {
 		s.owner = name
@@ -141,6 +149,9 @@ func (s *session) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	s.learnServers(ctx)
 	r.Owner = s.owner
 	a := backend.Backend{Gateway: s.gateway}.Try(ctx, r)
+	if ctx.Err() == nil && s.stamp.TakeChange() { // The next request may come when the servers that it knows are gone.
+		_ = s.askForServers(ctx) // The next answer says it again.
+	}
 	if s.life.Err() == nil {
 		return a
 	}
@@ -158,12 +169,23 @@ func (s *session) learnServers(ctx context.Context) {
 	if !s.knowsAuthority || !isDue || !s.learnedAt.CompareAndSwap(last, new(time.Now())) {
 		return
 	}
+	if err := s.askForServers(ctx); last == nil && gateway.IsAway(err) {
+		s.learnedAt.Store(nil)
+	}
+}
+
+// askForServers learns the servers of the cluster, and keeps them in the saved login, if the client has one.
+func (s *session) askForServers(ctx context.Context) error {
 	ctx, stop := context.WithTimeout(ctx, learnTimeout)
 	defer stop()
 	all, err := s.gateway.Servers(ctx)
-	if err == nil {
-		s.gateway.FailOverTo(all.Gateways)
-	} else if last == nil && gateway.IsAway(err) {
-		s.learnedAt.Store(nil)
+	if err != nil {
+		return err
 	}
+	s.gateway.FailOverTo(all.Gateways)
+	s.stamp.Set(all.Stamp)
+	if before := s.savedStamp.Swap(&all.Stamp); s.login.CA != "" && *before != all.Stamp {
+		_ = s.login.Amend(all.SaveIn) // The client works without, and a command can learn the same.
+	}
+	return nil
 }

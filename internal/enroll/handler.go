@@ -41,6 +41,8 @@ type Info struct {
 	Standing Standing `json:"standing,omitzero"`
 	// Backup is the id of the backup from which the server was restored, if any.
 	Backup string `json:"backup,omitempty"`
+	// Stamp changes with the list of servers; see [webcore.HeaderServers]. Servers of release 0.6 do not say.
+	Stamp string `json:"stamp,omitempty"`
 	// IsFronted says that a [Client] has reached the server through a proxy with a certificate of its own.
 	IsFronted bool `json:"-"`
 }
@@ -155,7 +157,8 @@ func (s *Service) Recent() *Ledger {
 
 // At returns [Path] and the routes below it, for one port of the server.
 func (s *Service) At(port Port) webcore.Mount {
-	return webcore.Mount{Path: Path, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, port) })}
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, port) })
+	return webcore.Mount{Path: Path, Handler: handler, CheckList: s.checkStamp}
 }
 
 func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
@@ -198,7 +201,8 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 
 func (s *Service) info(port Port) Info {
 	self := *s.self.Load()
-	return Info{Time: time.Now(), Servers: s.shown(self), Advertised: self.At(self.API), Port: port, Authority: s.State.Authority(), Backup: s.Backup}
+	stamp := s.Recent().stamp() // It comes first, so that a change in between makes the client ask again.
+	return Info{Time: time.Now(), Servers: s.shown(self), Stamp: stamp, Advertised: self.At(self.API), Port: port, Authority: s.State.Authority(), Backup: s.Backup}
 }
 
 // enroll checks the token of r, and returns what it yields.

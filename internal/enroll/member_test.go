@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -95,7 +97,7 @@ func (f *fixture) shuns(m *Member, s *site) {
 	}
 }
 
-func TestMember_E20_savesWhatItHearsAndKeepsItsAddress(t *testing.T) {
+func TestMember_E21_savesWhatItHearsAndKeepsItsAddress(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	a, b, c := f.newSite(), f.newSite(), f.newSite()
@@ -118,7 +120,7 @@ func TestMember_E20_savesWhatItHearsAndKeepsItsAddress(t *testing.T) {
 	}
 }
 
-func TestMember_E20_asksTheSenderOfANoticeWithOnlyNewServers(t *testing.T) {
+func TestMember_E21_asksTheSenderOfANoticeWithOnlyNewServers(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	a, b := f.newSite(), f.newSite()
@@ -134,7 +136,7 @@ func TestMember_E20_asksTheSenderOfANoticeWithOnlyNewServers(t *testing.T) {
 	}
 }
 
-func TestMember_E20_followsItsAddressWhenAllServersAreReplaced(t *testing.T) {
+func TestMember_E21_followsItsAddressWhenAllServersAreReplaced(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	front := f.newSite()
@@ -158,7 +160,7 @@ func TestMember_E20_followsItsAddressWhenAllServersAreReplaced(t *testing.T) {
 	}
 }
 
-func TestMember_E21_staysAwayFromATrialAtASavedAddress(t *testing.T) {
+func TestMember_E22_staysAwayFromATrialAtASavedAddress(t *testing.T) {
 	t.Parallel()
 	for taken := range 2 {
 		f := newServer(t, "a", nil)
@@ -184,7 +186,7 @@ func TestMember_E21_staysAwayFromATrialAtASavedAddress(t *testing.T) {
 	}
 }
 
-func TestMember_E21_passesOverAnotherClusterAtItsFirstAddress(t *testing.T) {
+func TestMember_E22_passesOverAnotherClusterAtItsFirstAddress(t *testing.T) {
 	t.Parallel()
 	f, other := newServer(t, "a", nil), newServer(t, "a", nil)
 	a, b := f.newSite(), f.newSite()
@@ -221,6 +223,36 @@ func TestMember_labelsATrialAndReturnsToItsHome(t *testing.T) {
 		f.knows(m, step.servers)
 		if label, earlier := m.Homes(); (label != "") != (step.to == spare) || (len(earlier) == 1) != (step.to == spare) {
 			t.Errorf("at %s, the label is %q after %q", step.servers, label, earlier)
+		}
+	}
+}
+
+func TestStamp_E23_tellsClientsOfChangesAndSendsThoseOfTheOriginalAway(t *testing.T) {
+	t.Parallel()
+	f := newServer(t, "a", nil)
+	a, b := f.newSite(), f.newSite()
+	f.runs("A", "", a)
+	stamp := must(Client{Addr: a.addr, Pin: f.State.Pin()}.Info(t.Context())).Stamp
+	for _, c := range []struct {
+		names, backup string
+		mayLeave      bool
+		gateways      int
+		isRefused     bool
+	}{
+		{"A", "", true, 0, false},
+		{"AB", "", true, 2, false},
+		{"XY", "", true, 2, false},
+		{"AB", "restored in place", true, 2, false},
+		{"T", "trial", true, 0, true},
+		{"T", "disaster", false, 1, false},
+	} {
+		f.runs(c.names, c.backup, []*site{a, b}[:len(c.names)]...)
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody)
+		r.Header.Set(webcore.HeaderServers, stamp)
+		r.Header.Set(webcore.HeaderFailover, fmt.Sprint(c.mayLeave))
+		err := a.service.Load().At(PortAll).CheckList.Answer(w, r)
+		if news := w.Header().Get(webcore.HeaderServers); (err != nil) != c.isRefused || strings.Count(news, " https://") != c.gateways {
+			t.Errorf("%+v: got %q, %v", c, news, err)
 		}
 	}
 }

@@ -30,6 +30,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.wfile.write(b'{"status": 503, "code": "cannot-serve", "begun": false}')
             return
         self.send_response(200)
+        if self.headers["X-Tandem-Servers"] == "old":
+            self.send_header("X-Tandem-Servers", f"new {self.server.url}/plain {self.server.b.url}/new")
         self.send_header("Content-Type", "application/" + ("json" if "/contexts/" in path else "x-ndjson"))
         self.end_headers()
         if path.endswith("/stream"):
@@ -94,6 +96,17 @@ def test_a_client_stays_with_the_gateway_that_answers(connect: Connect, gateways
     assert gateways.paths == [
         f"{at}/v1/actors/x/{n}" for n, at in enumerate(("/a/gateway", "/b", "/b", "/a/gateway"), 1)
     ]
+
+
+def test_a_client_learns_of_new_servers_from_an_answer(connect: Connect, gateways: Gateways) -> None:
+    save(a={**gateways.login, "any_name": True, "stamp": "old", "gateways": [gateways.b.url + "/retired"]})
+    client = connect(retry=0)
+    client.call("x/1")
+    with refusing(gateways.a):
+        client.call("x/2")
+    with refusing(gateways.b):
+        client.call("x/3")
+    assert gateways.paths == ["/a/gateway/v1/actors/x/1", "/new/v1/actors/x/2", "/a/gateway/v1/actors/x/3"]
 
 
 def test_a_client_leaves_a_server_in_trouble(connect: Connect, gateways: Gateways) -> None:

@@ -223,6 +223,7 @@ export class Gateway {
       const headers = { ...request.headers, "X-Tandem-Failover": search.mayLeave ? "true" : undefined };
       try {
         const response = await this.#sendTo(server, { ...request, headers }, connection);
+        if (failure) this.#route.prefer(server);
         if (!isFollowUp && request.method === "POST") this.#holder = server;
         return response;
       } catch (error) {

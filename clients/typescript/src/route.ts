@@ -5,7 +5,7 @@ import { fetchTrusting, type Init } from "./https.js";
 import { offline } from "./offline.js";
 import { pageLeft } from "./page.js";
 import { hasBuiltins, isBrowser } from "./platform.js";
-import { type Choice, choose, type Saved, successor } from "./saved.js";
+import { type Choice, choose, httpsURLs, type Saved, successor } from "./saved.js";
 import { Tokens } from "./token.js";
 import { PinnedTrust } from "./trust.js";
 import { nodeOptions } from "./undici.js";
@@ -15,6 +15,9 @@ import { Slots, within } from "./waiting.js";
 
 /** How many milliseconds each request of a probe may take. */
 const probeTimeout = 10_000;
+
+/** Of a longer list, all servers may have been replaced, so the named gateway is tried early. */
+const maxInTurn = 4;
 
 export interface ClientOptions {
   /**
@@ -93,6 +96,8 @@ export class Route implements Server {
   readonly #noCluster: Error | undefined;
   /** All gateways of the cluster, in the order in which a request tries them. */
   #servers: readonly Server[];
+  /** The stamp that came with them, or "". */
+  #stamp: string;
   /** Those with an unfinished probe. */
   readonly #probed = new Set<Server>();
   readonly #trust = new PinnedTrust();
@@ -109,6 +114,7 @@ export class Route implements Server {
     }
     this.isForJobs = this.#choice.isForJobs ?? false;
     this.#servers = [this, ...(this.saved?.further ?? []).map((url) => this.#serverAt(url))];
+    this.#stamp = this.saved?.stamp ?? "";
     this.tokens = new Tokens(options.token, this.saved);
     this.user = clientUserName(options.onBehalfOf);
     this.connections = new Slots(connections);
@@ -130,7 +136,8 @@ export class Route implements Server {
   }
 
   get servers(): readonly Server[] {
-    return this.#servers;
+    const all = this.#servers;
+    return all.length > maxInTurn ? [...new Set([...all.slice(0, 1), this, ...all])] : all;
   }
 
   /** Throws if a unit test forbids the request. That is no TandemError, which the tested code may take for an outage. */
@@ -150,6 +157,17 @@ export class Route implements Server {
   /** Makes later requests begin with server. */
   prefer(server: Server): void {
     this.#servers = [server, ...this.#servers.filter((other) => other !== server)];
+  }
+
+  /** Takes the gateways that a server has sent. The named one stays, and so does the one that is in use. */
+  #learn(response: Response): Response {
+    const [stamp, ...urls] = response.headers.get("X-Tandem-Servers")?.split(" ") ?? [];
+    if (stamp) {
+      const known = (url: URL): Server | undefined => this.#servers.find((server) => server.url.href === url.href);
+      const sent = httpsURLs(urls).map((url) => known(url) ?? this.#serverAt(url));
+      [this.#stamp, this.#servers] = [stamp, [...new Set([...this.#servers.slice(0, 1), this, ...sent])]];
+    }
+    return response;
   }
 
   #serverAt(url: URL): Server {
@@ -177,6 +195,10 @@ export class Route implements Server {
     if (!isBrowser) init.headers.set("X-Tandem-Part", "gateway");
     // With the first header alone, this would be a client of release 0.6.
     if (!isBrowser && !init.headers.has("X-Tandem-Reads")) init.headers.set("X-Tandem-Reads", "plain");
+    if (this.saved?.ca && this.#stamp) {
+      init.headers.set("X-Tandem-Servers", this.#stamp);
+      return fetchTrusting(this.saved, url, init, onSent).then((response) => this.#learn(response));
+    }
     if (this.saved?.ca) return fetchTrusting(this.saved, url, init, onSent);
     const usual = (): Promise<Response> => fetch(url, {
       ...request,

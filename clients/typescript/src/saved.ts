@@ -27,6 +27,8 @@ export interface Saved {
   anyName: boolean;
   /** Further gateways of the cluster. They need ca and https, so that the token goes to no stranger. */
   further: URL[];
+  /** Servers compare it with that of their own list. It is "" unless the cluster is one of servers. */
+  stamp: string;
   /** Whether it is a local cluster with keys. */
   hasKeys: boolean;
 }
@@ -166,7 +168,8 @@ function choiceOf(name: string, file: string, entry: unknown): Choice {
   const remedy = isLocal ? "start `tandem local` again" : "run `tandem login` again";
   const further = furtherOf(file, entry);
   const trust = needsCA ? { ca, anyName: entry.any_name === true, further } : { ca: "", anyName: false, further: [] };
-  const saved = { title, remedy, token, ...trust, hasKeys: !!entry.keys, readToken };
+  const stamp = trust.anyName ? (typeof entry.stamp === "string" && entry.stamp) || "0" : ""; // No list has "0".
+  const saved = { title, remedy, token, ...trust, stamp, hasKeys: !!entry.keys, readToken };
 
   function readToken(): string | undefined {
     const now = attempt(() => named(name, "the client"));
@@ -182,6 +185,11 @@ function furtherOf(file: string, entry: Fields): URL[] {
   if (!Array.isArray(urls) || !urls.every((url) => typeof url === "string")) {
     throw damaged(file, '"gateways" is no list of strings');
   }
+  return httpsURLs(urls);
+}
+
+/** Returns those of urls that are valid and have https. */
+export function httpsURLs(urls: readonly string[]): URL[] {
   return urls.flatMap((url) => attempt(() => baseURL(url)) ?? []).filter((url) => url.protocol === "https:");
 }
 

@@ -273,6 +273,7 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     function answer(request, response) {
       paths.push(request.url.split("?")[0]);
       response.setHeader("Connection", "close");
+      if (request.headers["x-tandem-servers"] === "old") response.setHeader("X-Tandem-Servers", `new ${a.gateways.join(" ")}`);
       if (request.headers["x-tandem-failover"] && isInTrouble(request.url)) {
         response.writeHead(503, { "Content-Type": "application/problem+json" });
         return response.end(JSON.stringify({ status: 503, code: "cannot-serve", begun: false }));
@@ -318,6 +319,18 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     down.add("/a/gateway");
     await assert.rejects(client.call("x/y"), { code: "connect", message: /a\/gateway/ });
     assert.deepEqual(paths, ["/a/gateway", "/b", "/b", "/a/gateway"].map((base) => base + "/v1/actors/x/y"));
+  });
+
+  test("a client learns of new servers from an answer", async (t) => {
+    const { paths, down, a } = await servingTwo(t);
+    save({ a: { ...a, gateways: [], any_name: true, stamp: "old" } });
+    const client = new Client({ retry: 0 });
+    for (const away of ["", "/a/gateway", "/b"]) {
+      down.clear();
+      down.add(away);
+      await client.call("x/y");
+    }
+    assert.deepEqual(paths, ["/a/gateway", "/b", "/a/gateway"].map((base) => base + "/v1/actors/x/y"));
   });
 
   test("a client leaves a server in trouble", async (t) => {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/logins"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
@@ -41,11 +42,12 @@ type Bearer struct {
 	file  string
 	flags *pflag.FlagSet // nil if there are none
 
-	savedToken, savedCA string         // See FallBack.
-	gateways            []string       // See FailOverTo.
-	preferred           string         // See Prefer.
-	equipped            failoverClient // The last client that has got the gateways, or nil.
-	acceptsAnyName      bool           // See AcceptAnyName.
+	savedToken, savedCA string             // See FallBack.
+	gateways            []string           // See FailOverTo.
+	preferred           string             // See Prefer.
+	equipped            failoverClient     // The last client that has got the gateways, or nil.
+	acceptsAnyName      bool               // See AcceptAnyName.
+	stamp               *webcore.ListStamp // See Watch.
 }
 
 // A tokenFile is the value of --token-file. It lets [BearerOf] find its Bearer.
@@ -86,6 +88,16 @@ func (b *Bearer) FallBack(token, authority string) {
 // FailOverTo sets further gateways for a client that can fail over. They apply only with the authority of
 // [Bearer.FallBack], so that its token goes to no server that another authority has signed.
 func (b *Bearer) FailOverTo(gateways []string) { b.gateways = gateways }
+
+// Watch makes the clients of b notice when the servers are no longer those with that stamp. It applies only with the
+// authority of [Bearer.FallBack].
+func (b *Bearer) Watch(stamp string) {
+	b.stamp = new(webcore.ListStamp)
+	b.stamp.Set(stamp)
+}
+
+// HaveServersChanged reports whether a client has noticed that. b may be nil.
+func (b *Bearer) HaveServersChanged() bool { return b != nil && b.stamp.TakeChange() }
 
 // A failoverClient can use further gateways.
 type failoverClient interface {
@@ -138,6 +150,9 @@ func (b *Bearer) Equip(c Client) error {
 	case b.savedCA != "":
 		if trust, err = logins.TrustOnly(b.savedCA, b.acceptsAnyName); err != nil {
 			return err
+		}
+		if watcher, ok := c.(interface{ WatchServers(s *webcore.ListStamp) }); ok {
+			watcher.WatchServers(b.stamp)
 		}
 		if gateway, ok := c.(failoverClient); ok {
 			gateway.FailOverTo(b.gateways)

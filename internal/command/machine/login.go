@@ -174,6 +174,7 @@ func loginClients(addrs []string, pin enroll.Pin) (all []enroll.Client) {
 // of each part that its port serves, because it may be the only way there, as behind a proxy.
 func reachedAt(addr string, info *enroll.Info, token string) logins.Cluster {
 	c, url := savedCluster(info.Servers, token, info.Authority), "https://"+addr
+	c.Stamp = info.Stamp
 	if info.IsFronted { // The system's authorities do not vouch for the servers themselves.
 		c = logins.Cluster{Gateway: c.Gateway, Registrars: []string{url}, Token: token}
 	}

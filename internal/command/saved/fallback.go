@@ -93,13 +93,18 @@ func wrap(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 		}
 		err = run(cmd, args)
 		c.rememberGateway(cli.BearerOf(cmd))
+		changesList := err == nil && cmd.HasParent() && cmd.Parent().Name() == "servers"
+		isChanged := cli.BearerOf(cmd).HaveServersChanged() || changesList
+		if isChanged {
+			c.AskedAt = time.Time{}
+		}
+		// If all saved registrars are gone, the gateway that the user has named may still know the new ones.
+		if err == nil || isChanged || errors.As(err, new(*httpapi.UnreachableError)) {
+			c.learnGateways(cmd.Context())
+		}
 		if err != nil {
 			return c.mention(cmd, err)
 		}
-		if cmd.HasParent() && cmd.Parent().Name() == "servers" { // The command has changed the list.
-			c.AskedAt = time.Time{}
-		}
-		c.learnGateways(cmd.Context())
 		return nil
 	}
 	if complete == nil {

@@ -14,6 +14,7 @@ func lend(c *logins.Cluster, b *cli.Bearer) {
 	b.AcceptAnyName(c.AnyName)
 	b.FailOverTo(c.Gateways)
 	b.Prefer(c.Preferred)
+	b.Watch(c.Stamp)
 }
 
 // CheckName returns a usage error unless a cluster can be saved under name.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/user/logins"
@@ -33,7 +34,10 @@ func newServer(t *testing.T) (logins.Cluster, *atomic.Int32) {
 		if r.URL.Path == "/v1/cluster" {
 			asked.Add(1)
 		}
-		fmt.Fprint(w, `{"servers": [{"host": "127.0.0.1", "gateway": 1}, {"host": "127.0.0.1", "gateway": 2}]}`)
+		if r.Header.Get(webcore.HeaderServers) == "old" {
+			w.Header().Set(webcore.HeaderServers, "new")
+		}
+		fmt.Fprint(w, `{"stamp": "new", "servers": [{"host": "127.0.0.1", "gateway": 1}, {"host": "127.0.0.1", "gateway": 2}]}`)
 	}))
 	t.Cleanup(server.Close)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
@@ -113,6 +117,19 @@ func TestSaved_learnsTheGatewaysOfItsCluster(t *testing.T) {
 		}
 	}
 	t.Errorf("the login has not learned %q", want)
+}
+
+func TestSaved_learnsAtOnceWhenAnAnswerSaysSo(t *testing.T) {
+	newHome(t)
+	c, _ := newServer(t)
+	testkit.Eventually(t, "the login has the new list", func() bool { // A busy machine may miss askTimeout.
+		c.Stamp, c.AskedAt = "old", time.Now()
+		if err := errors.Join(Save("a", c), ping(t)); err != nil {
+			t.Fatal(err)
+		}
+		all, _ := logins.Load()
+		return all.Clusters["a"].Stamp == "new" && len(all.Clusters["a"].Gateways) == 2
+	})
 }
 
 func TestSaved_asksNeitherOftenNorThroughALink(t *testing.T) {

@@ -56,6 +56,7 @@ type Client struct {
 
 	further  atomic.Pointer[[]string] // The gateways to try if base cannot serve.
 	failover web.Failover             // Its server 0 is base, and the others are those of further.
+	stamp    *webcore.ListStamp       // It may be nil.
 	holders  sync.Map                 // By the id of work whose stream is open, the URL of its gateway.
 }
 
@@ -326,6 +327,7 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	if !r.isForAnyPart {
 		req.Header.Set(web.HeaderPart, web.PartGateway)
 	}
+	c.stamp.AddTo(req)
 	if r.mayLeave {
 		req.Header.Set(webcore.HeaderFailover, "true")
 	}
@@ -349,6 +351,7 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	}
 	c.Expect()
 	c.links.Note(resp)
+	c.stamp.Note(resp)
 	return c.checkStatus(resp)
 }
 

@@ -20,8 +20,13 @@ func (c *Client) FailOverTo(gateways []string) {
 			further = append(further, strings.TrimRight(base.String(), "/"))
 		}
 	}
+	preferred := c.Preferred()
 	c.further.Store(&further)
+	c.Prefer(preferred) // Its place in the list may be another now.
 }
+
+// WatchServers lets s notice when the servers change. It must be called before the first request.
+func (c *Client) WatchServers(s *webcore.ListStamp) { c.stamp = s }
 
 // hold sends all requests about the work with that id to the gateway at base, until release is called.
 func (c *Client) hold(id, base string) (release func()) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 // belowAPI is the path of a server's gateway on its API port.
@@ -24,11 +25,28 @@ type Servers struct {
 	Registrars []string
 	// IsGuess says that the client may have to reach the first registrar at another port than the advertised one.
 	IsGuess bool
+	// Stamp is for [webcore.ListStamp].
+	Stamp string
+}
+
+// maxServers is how many servers a client remembers.
+const maxServers = 32
+
+// SaveIn replaces the further gateways of a login, and its registrars unless the user has chosen those.
+func (s *Servers) SaveIn(c *logins.Cluster) {
+	c.Gateways, c.Stamp = s.Gateways, s.Stamp
+	if c.AnyName && !s.IsGuess {
+		c.Registrars = s.Registrars
+	}
+	if !slices.Contains(c.Gateways, c.Preferred) {
+		c.Preferred = ""
+	}
 }
 
 // A clusterInfo is what a server says about its cluster. The server that answers names itself first.
 type clusterInfo struct {
 	Advertised string
+	Stamp      string
 	Port       string // It is "all" at a port that has both the API and the gateway.
 	Servers    []struct {
 		Host         string
@@ -50,6 +68,7 @@ func (c *Client) Servers(ctx context.Context) (all Servers, err error) {
 	if len(info.Servers) == 0 {
 		return all, errors.New("the answer names no server")
 	}
+	all.Stamp, info.Servers = info.Stamp, info.Servers[:min(len(info.Servers), maxServers)]
 	// The first server goes last, because it is mostly the client's own by another name.
 	for _, s := range slices.Concat(info.Servers[1:], info.Servers[:1]) {
 		url := urlAt(s.Host, s.Gateway)

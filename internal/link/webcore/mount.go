@@ -18,6 +18,8 @@ const (
 type Mount struct {
 	Path    string
 	Handler http.Handler
+	// CheckList is set for the routes that name the servers of a cluster. It applies to all requests at their port.
+	CheckList ListCheck
 }
 
 // Has reports whether r is for m.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
@@ -61,7 +62,11 @@ type Client struct {
 	http     http.Client
 	token    string // If empty, none is sent.
 	links    web.SeenLinks
+	stamp    *webcore.ListStamp // It may be nil.
 }
+
+// WatchServers lets s notice when the servers change. It must be called before the first request.
+func (c *Client) WatchServers(s *webcore.ListStamp) { c.stamp = s }
 
 // NewClient returns a client of the registrars at addrs, which are URLs or host:port. It does not
 // connect.

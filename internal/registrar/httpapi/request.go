@@ -160,6 +160,7 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, deadline tim
 	if r.body != nil {
 		req.Header.Set("Content-Type", web.JSON)
 	}
+	c.stamp.AddTo(req)
 	if r.mayLeave {
 		req.Header.Set(webcore.HeaderFailover, "true")
 	}
@@ -179,6 +180,7 @@ func (c *Client) try(ctx context.Context, base *url.URL, r request, deadline tim
 	}
 	// Remember the address of the dashboard, if the response names it.
 	c.links.Note(resp)
+	c.stamp.Note(resp)
 	mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	if resp.StatusCode == http.StatusOK && mediaType == accept {
 		return &answerBody{resp.Body, stop}, nil

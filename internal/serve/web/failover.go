@@ -21,6 +21,10 @@ const (
 	maxStay    = 15 * time.Second
 )
 
+// maxInTurn is how many more servers a request waits for in turn, after one was away. Of a longer list, all may have been
+// replaced, so it asks them at once.
+const maxInTurn = 3
+
 // A Try says how to send a request once.
 type Try struct {
 	Server   int
@@ -55,7 +59,7 @@ func (f *Failover) Do(ctx context.Context, transport http.RoundTripper, servers 
 	}
 	begun, until := time.Now(), f.stayUntil.Load()
 	mayLeave := until == nil || !begun.Before(*until)
-	for refusals := 0; len(queue) > 0; {
+	for refusals, isSifted := 0, false; len(queue) > 0; {
 		server := queue[0]
 		outcome := try(Try{server, mayLeave, len(queue)})
 		if outcome == Final {
@@ -69,6 +73,9 @@ func (f *Failover) Do(ctx context.Context, transport http.RoundTripper, servers 
 			return
 		}
 		queue = queue[1:]
+		if outcome == Unreached && len(queue) > maxInTurn && !isSifted {
+			queue, isSifted = sift(ctx, transport, servers, queue), true
+		}
 		if outcome == Refused {
 			refusals++
 			if refusals == 1 {
@@ -89,6 +96,17 @@ func (f *Failover) Do(ctx context.Context, transport http.RoundTripper, servers 
 	if len(refusers) > 0 { // The next request need not wait for a server that is away.
 		f.First.Store(int32(refusers[0]))
 	}
+}
+
+// sift returns those of the servers in queue that answer soon. Server 0, which the user has named, stays in any case.
+func sift(ctx context.Context, transport http.RoundTripper, servers []string, queue []int) []int {
+	hasNamed := slices.Contains(queue, 0)
+	queue = running(ctx, transport, servers, queue)
+	slices.Sort(queue)
+	if hasNamed && !slices.Contains(queue, 0) {
+		return append(queue, 0)
+	}
+	return queue
 }
 
 // running returns those of the servers in queue that answer soon. It leaves most of the time of ctx to the request.

@@ -50,6 +50,8 @@ func TestFailover_findsAServerThatWorksOrStays(t *testing.T) {
 		"rt":  {"rtrtrtRT", "T", "trtrtrT"},
 		"rs":  {"rrrrrrR", "R", "rrrrrrR"},
 		"ss":  {"ss", "ss", "ss"},
+
+		"sssssw": {"sw", "w", "w"}, // The others of a long list are asked at once.
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := new(Failover)

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,9 +58,10 @@ func (g *Guard) trouble() error {
 	return g.Trouble()
 }
 
-// divert refuses r or passes it on to another server, if this one is in trouble. It reports whether it has answered.
+// divert refuses r or passes it on to another server, if this one is in trouble or is not the one that the client
+// means. It reports whether it has answered.
 func (g *Guard) divert(w *safeWriter, r *http.Request) bool {
-	why := g.trouble()
+	why := cmp.Or(g.Open.CheckList.Answer(w, r), g.trouble())
 	if why == nil || r.URL.Path == "/livez" {
 		return false
 	}

@@ -42,6 +42,8 @@ type Cluster struct {
 	Preferred string `json:"preferred,omitempty"`
 	// AskedAt is when a command has last asked the cluster for Gateways.
 	AskedAt time.Time `json:"asked_at,omitzero"`
+	// Stamp came with Gateways. A server says in its next answer if it has another.
+	Stamp string `json:"stamp,omitempty"`
 	// AnyName says that CA signs only the servers of this cluster, so that their host names are not verified.
 	AnyName bool `json:"any_name,omitempty"`
 }

@@ -20,7 +20,7 @@ from ._errors import ConnectionLost, Denied, Error, NotSentInTime, Timeout, Unav
 from ._http import Response, header_lines
 from ._io import BLOCK, IO, Extend, Stream
 from ._route import Headers, Route
-from ._saved import Saved
+from ._saved import Saved, https_addresses
 from ._token import Token, find_token, pin_of_header
 
 # Limit (python): Silence of a gateway during a stream: {seconds}. The client raises `ConnectionLost`.
@@ -40,6 +40,7 @@ MAX_REFUSALS = 6  # Then no server is asked again whether it can serve. Behind o
 SEARCH_TIMEOUT = 2.0  # How long a server may take for a connection, while one in trouble is at hand.
 STAY_FACTOR = 10  # After a search that has found no better server, a client stays so many times as long.
 MAX_STAY = 15.0
+MAX_IN_TURN = 4  # Of a longer list, all servers may have been replaced, so the named gateway is tried early.
 
 _FAILOVER = (("X-Tandem-Failover", "true"),)  # With it, a server in trouble refuses a request.
 _PROBLEM = "application/problem+json"
@@ -75,16 +76,28 @@ class _Target:
         # The token may go only to servers that the saved authority has signed.
         further = saved.further if saved and self.has_saved_authority else []
         self.routes = [self.route, *(Route(other, trust) for other in further)]
+        self._trust = trust
+        self.stamp = saved.stamp if saved and self.has_saved_authority and address.scheme == "https" else ""
+
+    def learn(self, servers: str) -> None:
+        """Takes the gateways that a server has sent. The named one stays, and so does the one that is in use."""
+        stamp, *urls = servers.split()
+        known = {route.url: route for route in self.routes}
+        sent = (known.get(address.url) or Route(address, self._trust) for address in https_addresses(urls))
+        self.stamp, self.routes = stamp, list(dict.fromkeys([self.routes[0], self.route, *sent]))
 
     def in_turn(self) -> list[Route]:
         """Returns the routes in the order in which a request tries them."""
-        first = self.routes.index(self.route)
-        return self.routes[first:] + self.routes[:first]
+        route, routes = self.route, self.routes  # Another thread may learn new ones.
+        first = routes.index(route) if route in routes else 0
+        early = [routes[first], routes[0]] if len(routes) > MAX_IN_TURN else []
+        return list(dict.fromkeys(early + routes[first:] + routes[:first]))
 
     def pass_over(self, route: Route) -> None:
         """Notes that route has given no connection, so that later requests begin with the next one."""
-        if route is self.route:
-            self.route = self.routes[(self.routes.index(route) + 1) % len(self.routes)]
+        routes = self.routes
+        if route is self.route and route in routes:
+            self.route = routes[(routes.index(route) + 1) % len(routes)]
 
     def current(self) -> _Target:
         """Returns this target, or the new one after a restart of `tandem local`."""
@@ -152,7 +165,7 @@ class Gateway:
 
     def at(self, route: Route) -> Gateway:
         """Returns a view that does not fail over, for requests that belong to the gateway behind route."""
-        if len(self.shared.target.routes) == 1:
+        if len(self.shared.target.routes) == 1 and not self.shared.target.stamp:
             return self
         view = copy.copy(self)
         view._held = route
@@ -197,13 +210,18 @@ class Gateway:
         """Connects to the first gateway that answers. If none does, the error is about the one that was named."""
         if not peer:
             self.shared.target = self.shared.target.current()
-        target, failures = self.shared.target, {}
+        target = self.shared.target
+        failures: dict[Route, Unavailable] = {}
         pin = pin_of_header(target.token.header())
         for route in [self._held] if self._held else target.in_turn():
             try:
-                return _Connection(*await route.connect(self.io, deadline, peer, pin), self.io.owner(), route)
+                connection = _Connection(*await route.connect(self.io, deadline, peer, pin), self.io.owner(), route)
             except OSError as error:
                 failures[route] = self.at(route)._unreachable(error)
+            else:
+                if failures:
+                    target.route = route
+                return connection
             target.pass_over(route)
             if time.monotonic() >= deadline:
                 break
@@ -440,6 +458,8 @@ class Exchange:
             except OSError as error:
                 raise self._failure(error, request) from None
             gateway.shared.is_known = True
+            if response.servers and gateway.shared.target.stamp:
+                gateway.shared.target.learn(response.servers)
             if response.status != 401 or not may_renew or not await gateway.token.renew(gateway.io, token):
                 break
             self._reset()
@@ -453,7 +473,9 @@ class Exchange:
         gateway, headers = self._gateway, tuple(request.headers.items())
         if request.sends_time_left and self._deadline < math.inf:
             headers += (("X-Request-Timeout", _wire.duration(self._deadline - time.monotonic())),)
-        failover = _FAILOVER if self._may_leave else ()
+        failover: Headers = _FAILOVER if self._may_leave else ()
+        if stamp := gateway.shared.target.stamp:
+            failover += (("X-Tandem-Servers", stamp),)
         head = route.head(request.method, request.path, token, failover, gateway.headers, headers)
         has_body = request.method in ("POST", "PUT")
         return head + (b"Content-Length: %d\r\n\r\n" % len(request.body) if has_body else b"\r\n")

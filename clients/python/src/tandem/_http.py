@@ -13,7 +13,8 @@ _STATUS = re.compile(r"http/1\.(\d) ([1-9]\d\d)\s", re.ASCII)
 _EMPTY_LINE = re.compile(rb"\n\r?\n")
 _FOLD = re.compile(r"\r?\n[ \t]+")  # The value of a header goes on in the next line.
 _HEADER = re.compile(
-    r"\n(content-length|content-type|connection|transfer-encoding|x-tandem-context|x-tandem-instance):[ \t]*([^\r\n]*)"
+    r"\n(content-length|content-type|connection|transfer-encoding|x-tandem-context|x-tandem-instance|x-tandem-servers)"
+    r":[ \t]*([^\r\n]*)"
 )
 _ID = b"\r\nX-Tandem-Context: "
 _OF_RUN = re.compile(rb"\n(?:Location|X-Tandem-Run):[^\r\n]*")  # These repeat the id.
@@ -50,6 +51,7 @@ class Response:
     type = ""  # The media type.
     id = ""  # The id of the work, if the answer has one.
     instance = ""  # The id of the entity's actor, if the answer has one.
+    servers = ""  # The stamp and the gateways of the cluster, if the request had another stamp.
     is_complete = False
     keeps_alive = False  # Whether the connection can carry another request, once the answer is complete.
 
@@ -111,7 +113,8 @@ class Response:
                 head = b"%b\n%b" % (before, after)
             if head.startswith(b"HTTP/1.1 202 "):
                 head = _OF_RUN.sub(b"\nUnused:", head)
-            status, self.type, other_id, self.instance, self.keeps_alive, state, self._missing = _parse_head(head)
+            status, self.type, other_id, own, self.keeps_alive, state, self._missing = _parse_head(head)
+            self.instance, self.servers = own
             if status >= 200:  # The answer itself follows an informational one.
                 self.id, self._state, self.status = id.decode("latin-1").strip() or other_id, state, status
                 return data
@@ -155,8 +158,8 @@ class Response:
 
 
 @functools.lru_cache(maxsize=32)
-def _parse_head(head: bytes) -> tuple[int, str, str, str, bool, int, int]:
-    """Returns the status, the media type, the id, the instance, keeps_alive, the body's first state, and its length."""
+def _parse_head(head: bytes) -> tuple[int, str, str, tuple[str, str], bool, int, int]:
+    """Returns the status, the media type, id, instance and servers, keeps_alive, the body's first state and length."""
     text = _FOLD.sub(" ", head.lower().decode("latin-1"))
     if not (first := _STATUS.match(text)) or first[2] == "101":
         raise _not_http(head)
@@ -178,7 +181,7 @@ def _parse_head(head: bytes) -> tuple[int, str, str, str, bool, int, int]:
     keeps_alive = first[1] != "0" and state != _CLOSE and "close" not in options
     kind = headers.get("content-type", "").partition(";")[0].strip()
     id, instance = headers.get("x-tandem-context", ""), headers.get("x-tandem-instance", "")
-    return status, kind, id, instance, keeps_alive, state, int(length)
+    return status, kind, id, (instance, headers.get("x-tandem-servers", "")), keeps_alive, state, int(length)
 
 
 def _not_http(data: bytes) -> ProtocolError:

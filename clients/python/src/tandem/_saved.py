@@ -42,6 +42,8 @@ class Saved:
         self.has_keys = bool(entry.get("keys"))
         self.any_name = entry.get("any_name") is True  # Whether ca signs only the servers of this cluster.
         self.further = _further(file, entry)
+        # Servers compare it with that of their own list, which no stamp "0" matches.
+        self.stamp = (_text(file, entry, "stamp") or "0") if self.any_name else ""
 
     def read_token(self) -> str:
         """Returns the token that is saved now. It raises ValueError unless that is for the same gateway."""
@@ -112,6 +114,11 @@ def _further(file: Path, entry: dict[str, Any]) -> list[Address]:
     urls = entry.get("gateways") or []
     if not isinstance(urls, list) or not all(isinstance(url, str) for url in urls):
         raise _damaged(file, '"gateways" is no list of strings')
+    return https_addresses(urls)
+
+
+def https_addresses(urls: list[str]) -> list[Address]:
+    """Returns the addresses of those URLs that are valid and have https."""
     addresses = []
     for url in urls:
         with contextlib.suppress(ValueError):

@@ -1,6 +1,6 @@
 //go:build !unix
 
-package saved
+package logins
 
 import "io/fs"
 
