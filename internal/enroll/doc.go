@@ -43,6 +43,12 @@
 //	    back what the database has lost.
 //	E22 A copy without keys joins any peer that has them. It founds a cluster only
 //	    while no copy has keys, and all of them say so.
+//	E24 A machine hears of each change of the servers from the one to which it is
+//	    connected. It saves a bounded list, and keeps the address that its user gave.
+//	E25 A machine uses no address at which another cluster answers. It follows a
+//	    restored server by itself only if none of its own servers runs beside that one.
+//	E26 The next answer tells a client that the servers have changed. A restored server
+//	    serves a client of its original only if that reaches no other server.
 //
 // The ledger is not in the store, because servers must let machines in, and keep others out, while that is away. And the
 // restore of a history must bring back no token and no machine. backup.go saves and restores them on request, and
@@ -77,6 +83,8 @@
 // proof.go, proof_handler.go and proof_client.go let in those who have the secret.
 // shared.go and shared_content.go keep the directory of a copy without state like its database.
 // founding.go decides whether an equal copy founds or joins; founding_newcomer.go, founding_peers.go and keyless.go do that.
+// member_survey.go, member_routes.go, member_home.go and notice.go keep a machine with its cluster while servers change.
+// stamp.go does that for clients.
 // clone.go gives the clones of a machine their own keys.
 // seed.go, peers.go and front.go are for servers that start all alike, change their addresses, and have a load balancer.
 package enroll

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// This file asks the servers of a machine, and decides which of the answers are from its cluster (E22).
+// This file asks the servers of a machine, and decides which of the answers are from its cluster (E25).
 
 const (
 	// maxDialed is how many servers a machine asks first, and how many it gives to its connections. Those learn of the

@@ -97,7 +97,7 @@ func (f *fixture) shuns(m *Member, s *site) {
 	}
 }
 
-func TestMember_E21_savesWhatItHearsAndKeepsItsAddress(t *testing.T) {
+func TestMember_E24_savesWhatItHearsAndKeepsItsAddress(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	a, b, c := f.newSite(), f.newSite(), f.newSite()
@@ -120,7 +120,7 @@ func TestMember_E21_savesWhatItHearsAndKeepsItsAddress(t *testing.T) {
 	}
 }
 
-func TestMember_E21_asksTheSenderOfANoticeWithOnlyNewServers(t *testing.T) {
+func TestMember_E24_asksTheSenderOfANoticeWithOnlyNewServers(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	a, b := f.newSite(), f.newSite()
@@ -136,7 +136,7 @@ func TestMember_E21_asksTheSenderOfANoticeWithOnlyNewServers(t *testing.T) {
 	}
 }
 
-func TestMember_E21_followsItsAddressWhenAllServersAreReplaced(t *testing.T) {
+func TestMember_E24_followsItsAddressWhenAllServersAreReplaced(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	front := f.newSite()
@@ -160,7 +160,7 @@ func TestMember_E21_followsItsAddressWhenAllServersAreReplaced(t *testing.T) {
 	}
 }
 
-func TestMember_E22_staysAwayFromATrialAtASavedAddress(t *testing.T) {
+func TestMember_E25_staysAwayFromATrialAtASavedAddress(t *testing.T) {
 	t.Parallel()
 	for taken := range 2 {
 		f := newServer(t, "a", nil)
@@ -186,7 +186,7 @@ func TestMember_E22_staysAwayFromATrialAtASavedAddress(t *testing.T) {
 	}
 }
 
-func TestMember_E22_passesOverAnotherClusterAtItsFirstAddress(t *testing.T) {
+func TestMember_E25_passesOverAnotherClusterAtItsFirstAddress(t *testing.T) {
 	t.Parallel()
 	f, other := newServer(t, "a", nil), newServer(t, "a", nil)
 	a, b := f.newSite(), f.newSite()
@@ -227,7 +227,7 @@ func TestMember_labelsATrialAndReturnsToItsHome(t *testing.T) {
 	}
 }
 
-func TestStamp_E23_tellsClientsOfChangesAndSendsThoseOfTheOriginalAway(t *testing.T) {
+func TestStamp_E26_tellsClientsOfChangesAndSendsThoseOfTheOriginalAway(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
 	a, b := f.newSite(), f.newSite()

@@ -6,7 +6,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 )
 
-// This file takes the list of servers to a machine, from the server to which its node is connected (E21).
+// This file takes the list of servers to a machine, from the server to which its node is connected (E24).
 
 // ServersSubject returns where the node with that uuid gets the result of [Service.Notice]. Only servers can publish there.
 func ServersSubject(realm, node string) string { return namespace.Of(realm) + "n." + node + ".servers" }

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// This file tells a client that its list of servers is out of date, or is that of another cluster (E23).
+// This file tells a client that its list of servers is out of date, or is that of another cluster (E26).
 
 const (
 	// A stamp names up to stampedServers by the first stampedDigits of their ids.
