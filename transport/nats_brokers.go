@@ -99,7 +99,8 @@ func (b *brokers) all() []string {
 // list returns the result of all, and how many of them are given or advised.
 func (b *brokers) list() (urls []string, given int) {
 	advice := b.post.Advice()
-	if urls = slices.Clone(advice.Use); b.post == nil {
+	urls = slices.Clone(advice.Use)
+	if b.post == nil {
 		for _, u := range b.given {
 			urls = append(urls, u.String())
 		}

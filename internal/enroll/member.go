@@ -130,7 +130,7 @@ func (m *Member) Address() string { return cmp.Or(m.Route.Addr, m.Servers[0].At(
 // no more than the other saved ones.
 func (m *Member) Move(ctx context.Context, addrs []string) error {
 	if len(m.Servers) > 1 && slices.ContainsFunc(addrs, func(addr string) bool { return ClientAt(addr, m.Pin).Addr == m.Address() }) {
-		if err := m.Refresh(ctx); m.isNamedStranger() || err == nil && !m.isNamedConfirmed() {
+		if err := m.Refresh(ctx); m.doesWithoutNamed(err) {
 			return err
 		}
 	}
@@ -152,7 +152,7 @@ func (m *Member) Move(ctx context.Context, addrs []string) error {
 // is still the way to NATS.
 func (m *Member) Resume(ctx context.Context) error {
 	err := m.Refresh(ctx)
-	if !m.Route.IsTunneled || m.isNamedStranger() || err == nil && !m.isNamedConfirmed() {
+	if !m.Route.IsTunneled || m.doesWithoutNamed(err) {
 		return err
 	}
 	if m.moveTo(ctx, m.clientOf(0)) == nil && err != nil { // It waits for a server that is starting.
@@ -161,7 +161,10 @@ func (m *Member) Resume(ctx context.Context) error {
 	return err
 }
 
-func (m *Member) isNamedStranger() bool { return slices.Contains(m.strangers, m.Servers[0].place()) }
+// doesWithoutNamed reports whether a Refresh with that result has found a stranger at the user's address, or only others.
+func (m *Member) doesWithoutNamed(refreshed error) bool {
+	return slices.Contains(m.strangers, m.Servers[0].place()) || refreshed == nil && !m.isNamedConfirmed()
+}
 
 func (m *Member) isNamedConfirmed() bool {
 	return slices.Contains(m.confirmed, m.Servers[0].At(m.Servers[0].API))
@@ -228,7 +231,8 @@ func (m *Member) save(servers []Server, r Route) error {
 	slices.SortStableFunc(servers[1:], func(a, b Server) int { return strings.Compare(a.Name, b.Name) })
 	for i, s := range m.Servers {
 		// The server that answers behind a load balancer has not left. Advice passes over those that are still listed.
-		if s.Serial = 0; !slices.Contains(servers, s) && (i == 0 || s.Name != servers[0].Name) {
+		s.Serial = 0
+		if !slices.Contains(servers, s) && (i == 0 || s.Name != servers[0].Name) {
 			m.dropped = append(without(m.dropped, s.natsURL()), s.natsURL())
 		}
 	}
@@ -243,7 +247,8 @@ func (m *Member) save(servers []Server, r Route) error {
 		return nil
 	}
 	err := writeFile(m.dir, clusterFile, text)
-	if m.text, m.isUnsaved = text, err != nil; !isNew {
+	m.text, m.isUnsaved = text, err != nil
+	if !isNew {
 		return nil
 	}
 	return err

@@ -15,11 +15,12 @@ import (
 func (m *Member) usable() (all []int, sure int) {
 	var others []int
 	for i, s := range m.Servers {
-		switch {
-		case slices.Contains(m.strangers, s.place()), i == 0 && m.isNamedGone:
-		case slices.Contains(m.confirmed, s.At(s.API)):
+		if slices.Contains(m.strangers, s.place()) || i == 0 && m.isNamedGone {
+			continue
+		}
+		if slices.Contains(m.confirmed, s.At(s.API)) {
 			all = append(all, i)
-		default:
+		} else {
 			others = append(others, i)
 		}
 	}

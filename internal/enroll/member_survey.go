@@ -107,7 +107,8 @@ func (m *Member) survey(ctx context.Context, password string) []answer {
 		case r := <-results:
 			answers[r.index], open = r.answer, open-1
 			if !hasGood && m.isGood(r.index, &r.answer) {
-				due, hasGood, unasked = time.After(surveyGrace), true, nil
+				due, hasGood = time.After(surveyGrace), true
+				unasked = nil
 			}
 			if open == 0 {
 				askOthers(len(unasked))
@@ -124,7 +125,10 @@ func (m *Member) survey(ctx context.Context, password string) []answer {
 
 // isGood reports whether the machine can go by a, from the server with that index, whatever the others say.
 func (m *Member) isGood(index int, a *answer) bool {
-	return a.err == nil && !a.info.Standing.IsUnknown && (isKin(m.Servers, a.info.Servers) || index == 0 && a.info.Backup == "")
+	if a.err != nil || a.info.Standing.IsUnknown {
+		return false
+	}
+	return isKin(m.Servers, a.info.Servers) || index == 0 && a.info.Backup == ""
 }
 
 // sortOut returns the indexes of the answers that are from the machine's cluster, and remembers the strangers.
@@ -141,14 +145,16 @@ func (m *Member) sortOut(answers []answer) (own []int) {
 	for i := range answers {
 		a := &answers[i]
 		isKnown := a.err == nil && isKin(family, a.info.Servers)
-		if a.err == nil && !isKnown && a.info.Backup != "" && (hasKin || hasID(a.info.Servers, m.Rival)) {
+		isRestored := a.err == nil && !isKnown && a.info.Backup != ""
+		if isRestored && (hasKin || hasID(a.info.Servers, m.Rival)) {
 			m.Rival, a.err = a.info.Servers[0].ID, fmt.Errorf("server %s: %w", a.asked.At(a.asked.API), ErrRival)
 		}
+		// Behind the address of the user, all servers may be new. Other addresses count only if nothing better answers.
+		mayBeNew := i == 0 || !hasKin && len(own) == 0
 		switch {
 		case errors.Is(a.err, ErrFalseServer), errors.Is(a.err, ErrRival):
 			m.strangers = append(without(m.strangers, a.asked.place()), a.asked.place())
-		// Behind the address of the user, all servers may be new. Other addresses count only if nothing better answers.
-		case isKnown, a.err == nil && (i == 0 || !hasKin && len(own) == 0):
+		case isKnown, a.err == nil && mayBeNew:
 			m.strangers, own = without(m.strangers, a.asked.place()), append(own, i)
 		}
 	}

@@ -100,7 +100,8 @@ func (f *fixture) shuns(m *Member, s *site) {
 func TestMember_E24_savesWhatItHearsAndKeepsItsAddress(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
-	a, b, c := f.newSite(), f.newSite(), f.newSite()
+	a, b := f.newSite(), f.newSite()
+	c := f.newSite()
 	f.runs("a", "", a)
 	m := f.joinAt(a)
 	f.runs("abc", "", a, b, c)
@@ -193,7 +194,8 @@ func TestMember_E25_passesOverAnotherClusterAtItsFirstAddress(t *testing.T) {
 	f.runs("ab", "", a, b)
 	m := f.joinAt(a)
 	taken := other.newSite()
-	m.Route.Addr, m.Servers[0].API, m.Servers[0].NATS = taken.addr, taken.API, taken.NATS
+	m.Route.Addr = taken.addr
+	m.Servers[0].API, m.Servers[0].NATS = taken.API, taken.NATS
 	f.runs("b", "", b)
 	f.shuns(m, taken)
 	if err := m.Move(t.Context(), []string{taken.addr}); err != nil {
@@ -208,7 +210,8 @@ func TestMember_E25_passesOverAnotherClusterAtItsFirstAddress(t *testing.T) {
 func TestMember_labelsATrialAndReturnsToItsHome(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)
-	a, b, spare := f.newSite(), f.newSite(), f.newSite()
+	a, b := f.newSite(), f.newSite()
+	spare := f.newSite()
 	f.runs("ab", "", a, b)
 	f.runs("t", "backup", spare)
 	m := f.joinAt(a)

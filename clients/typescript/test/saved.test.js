@@ -273,7 +273,9 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     function answer(request, response) {
       paths.push(request.url.split("?")[0]);
       response.setHeader("Connection", "close");
-      if (request.headers["x-tandem-servers"] === "old") response.setHeader("X-Tandem-Servers", `new ${a.gateways.join(" ")}`);
+      if (request.headers["x-tandem-servers"] === "old") {
+        response.setHeader("X-Tandem-Servers", `new ${a.gateways.join(" ")}`);
+      }
       if (request.headers["x-tandem-failover"] && isInTrouble(request.url)) {
         response.writeHead(503, { "Content-Type": "application/problem+json" });
         return response.end(JSON.stringify({ status: 503, code: "cannot-serve", begun: false }));

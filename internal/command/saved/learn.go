@@ -37,7 +37,7 @@ func (c *choice) learnGateways(ctx context.Context) {
 	if !isDue || ctx.Err() != nil {
 		return
 	}
-	// The time comes first, so that commands that cannot write the file never wait for an answer.
+	// The time comes first, so that commands that must not write the file never wait for an answer.
 	if c.Amend(func(now *logins.Cluster) { now.AskedAt = time.Now().UTC().Truncate(time.Second) }) != nil {
 		return
 	}

@@ -15,7 +15,10 @@ func (c *Cluster) Amend(change func(*Cluster)) error {
 		return err
 	}
 	info, err := os.Lstat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 || !isOwn(info) {
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 || !isOwn(info) {
 		return errNotAmended
 	}
 	return Update(func(all *Saved) error {

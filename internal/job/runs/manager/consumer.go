@@ -334,7 +334,8 @@ func (c *consumer) nextRequest(room int) *request {
 		return nil
 	}
 	seen := c.position.latest.Load()
-	req.Seen, req.SeenElsewhere, c.owesPosition = &seen.Position, seen.Elsewhere, false
+	req.Seen, req.SeenElsewhere = &seen.Position, seen.Elsewhere
+	c.owesPosition = false
 	if len(req.reservations) > 0 {
 		// The answer may bring runs. Cancels and readers of runs that are still unknown wait on this channel.
 		c.pending = make(chan struct{})

@@ -226,7 +226,8 @@ func (l *Left) Age() time.Duration { return time.Since(l.changed) }
 // last change, because it may still be needed there.
 func (l *Left) Discard() error {
 	// The fate of that node is Unknown if the file may be a copy, or from another machine.
-	if (l.Fate == provenance.Unknown || l.MayBeOfOtherCluster || l.isOfEarlier) && l.Age() < keepForeign {
+	isForeign := l.Fate == provenance.Unknown || l.MayBeOfOtherCluster || l.isOfEarlier
+	if isForeign && l.Age() < keepForeign {
 		return nil
 	}
 	return remove(l.path)
