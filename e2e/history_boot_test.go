@@ -143,11 +143,11 @@ func (h *history) supervise(m *historyMachine) {
 }
 
 // checkExit fails the test unless the process of m had a reason to end by itself. A server or a machine that belongs to
-// a cluster never has one.
+// a cluster never has one, except for a new copy without state that the others cannot reach.
 func (h *history) checkExit(m *historyMachine) {
 	h.Helper()
 	code := m.process.wait()
-	if h.hasServers && m.isEnrolled() || !h.hasServers && !hasFailedToRegister(m.process) {
+	if h.hasServers && m.isEnrolled() || m.spare != nil && !isUnreachableCopy(m.process) || !h.hasServers && !hasFailedToRegister(m.process) {
 		lines := m.process.printed()
 		h.Errorf("at %s, %s has exited by itself with %d: %q", h.clock(time.Now()), m.name, code, lines[max(0, len(lines)-2):])
 	}

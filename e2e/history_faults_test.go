@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
@@ -42,7 +43,7 @@ func (h *history) injectFaults(random *rand.Rand) {
 		return time.Now().Add(time.Second + time.Duration(random.Int64N(int64(2*time.Second))))
 	}
 	var active []*historyFault
-	kinds := slices.DeleteFunc(h.faultKinds(), func(kind string) bool { return kind == "half" }) // It only comes as a lasting fault.
+	kinds := slices.DeleteFunc(h.faultKinds(), func(kind string) bool { return kind == "half" || kind == "db-failover" }) // These only come as lasting faults.
 	if len(kinds) == 0 {
 		return
 	}
@@ -108,11 +109,12 @@ func (f *historyFault) isClock() bool { return strings.HasPrefix(f.kind, "clock"
 // right.
 func (f *historyFault) excludes(other *historyFault) bool {
 	areRegistrars := f.machine.name[0] == 'r' && other.machine.name[0] == 'r'
-	return f.machine == other.machine || f.isClock() && other.isClock() || areRegistrars && (f.kind == "all-full" || other.kind == "all-full")
+	isOfAll := f.kind == "all-full" || other.kind == "all-full" || f.endsCopies() || other.endsCopies()
+	return f.machine == other.machine || f.isClock() && other.isClock() || areRegistrars && isOfAll
 }
 
 // registrarFaults are the kinds of faults that only registrars get.
-var registrarFaults = []string{"stall", "clock", "clock-at-start", "full", "all-full", "link", "disk-fail", "disk-hang"}
+var registrarFaults = []string{"stall", "clock", "clock-at-start", "full", "all-full", "link", "disk-fail", "disk-hang", "apart", "no-db", "all-kill", "scale"}
 
 // machineFaults are the kinds of faults that need tandem server and tandem join.
 var machineFaults = []string{"sleep", "vanish", "power", "kill-shims", "slow"}
@@ -130,7 +132,7 @@ func (h *history) faultKinds() []string {
 			h.Logf("the fault %s is left out: it needs amd64", kind)
 			return true
 		}
-		if strings.HasPrefix(kind, "disk-") && !h.hasLoopDisks {
+		if strings.HasPrefix(kind, "disk-") && !h.hasLoopDisks || strings.HasSuffix(kind, "full") && h.isStateless || isCopyFault(kind) && !h.isStateless {
 			return true
 		}
 		needsServers := slices.Contains(machineFaults, kind) || slices.Contains(slices.Concat(lastingFaults...), kind)
@@ -153,12 +155,15 @@ func (h *history) faultyServers() []*historyMachine {
 	return h.withRoles(strings.ReplaceAll(*historyRoles, "d", ""))
 }
 
-// faultPlanner returns a function that plans the next fault. Each kind comes once before any comes again.
+// faultPlanner returns a function that plans the next fault. Each kind comes once before any comes again. Those of
+// copies without state come first, so that a short history has them.
 func (h *history) faultPlanner(random *rand.Rand, kinds []string) func() *historyFault {
 	var left []int
 	return func() *historyFault {
 		if len(left) == 0 {
 			left = random.Perm(len(kinds))
+			left = append(slices.DeleteFunc(slices.Clone(left), func(i int) bool { return !isCopyFault(kinds[i]) }),
+				slices.DeleteFunc(left, func(i int) bool { return isCopyFault(kinds[i]) })...)
 		}
 		kind := kinds[left[0]]
 		left = left[1:]
@@ -196,7 +201,7 @@ func (h *history) planFault(random *rand.Rand, kind string) *historyFault {
 		f.others = []*historyMachine{h.otherThan(random, f.machine, "r,w,d")}
 		return f
 	}
-	for _, m := range h.withRoles("r,g,w,d") {
+	for _, m := range h.withRoles(cmp.Or(farEnds[kind], "r,g,w,d")) {
 		if f.kind != "split" || random.IntN(2) == 0 {
 			f.others = append(f.others, m)
 		}
@@ -218,7 +223,7 @@ func (h *history) inject(f *historyFault) {
 	f.others = slices.DeleteFunc(f.others, func(other *historyMachine) bool { return other == m })
 	var from, to []string
 	for _, other := range f.others {
-		from, to = append(from, "ip saddr "+other.ip), append(to, "ip daddr "+other.ip)
+		from, to = append(from, "ip saddr "+other.addresses()), append(to, "ip daddr "+other.addresses())
 	}
 	h.noteFault(f.String())
 	f.host, f.from = m.name, time.Now()
@@ -261,6 +266,8 @@ func (h *history) inject(f *historyFault) {
 		h.database.Stop()
 	case "db-crash":
 		h.database.Crash()
+	case "db-failover", "all-kill", "scale":
+		h.injectIntoCopies(f)
 	case "disk-fail":
 		h.failDisk(m.loop)
 	case "disk-hang":
@@ -268,7 +275,7 @@ func (h *history) inject(f *historyFault) {
 	case "proxy":
 		m.balancer.isDown.Store(true)
 		m.balancer.Cut()
-	case "isolate", "split", "link", "db-cut":
+	case "isolate", "split", "link", "db-cut", "apart", "no-db":
 		m.edge().drop(from, to)
 	case "deaf":
 		m.edge().drop(from, nil)
@@ -372,6 +379,8 @@ func (h *history) heal(f *historyFault) bool {
 		}
 	case "db-stop", "db-crash":
 		h.on(m, func() { h.database.Restart(h.T) })
+	case "all-kill", "scale":
+		return h.restartCopies(f)
 	case "disk-fail":
 		_ = m.process.cmd.Process.Kill() // If it was starting, it has ended.
 		m.process.wait()

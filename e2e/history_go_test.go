@@ -46,7 +46,7 @@ func (h *history) bootGo(m *historyMachine) {
 	if !*historyDirect {
 		env = append(env, "TANDEM_DIRECT=off")
 	}
-	m.goProcess = launch(h.T, env, m.command("gotasks", "--dir", h.dir, "--host", m.name))
+	m.goProcess = launch(h.T, env, m.command("gotasks", "--dir", h.dir, "--host", m.name, fmt.Sprint("--terms=", h.isStateless)))
 	h.goServices = append(h.goServices, m.goProcess)
 }
 

@@ -39,8 +39,15 @@ func (h *history) injectLastingFaults(random *rand.Rand) {
 	h.isProbing.Store(true)
 	defer h.isProbing.Store(false)
 	enabled := h.faultKinds()
-	for _, kinds := range lastingFaults {
+	rows := lastingFaults
+	if h.isStateless { // A failover needs all copies, or it puts the queue on hold. So it comes first, and never at random.
+		rows = [][]string{{"db-failover"}, {oneOf(random, "stall", "apart", "no-db")}}
+	}
+	for _, kinds := range rows {
 		server := oneOf(random, h.withRoles("r")...)
+		if h.isStateless {
+			server = h.voterHost()
+		}
 		var faults []*historyFault
 		for _, kind := range kinds {
 			if slices.Contains(enabled, kind) {
@@ -64,10 +71,12 @@ func (h *history) planLasting(random *rand.Rand, kind string, server *historyMac
 			faults = append(faults, &historyFault{faultSpan: faultSpan{kind: "vanish"}, machine: m})
 		}
 		return faults
-	case kind == "proxy":
+	case kind == "proxy", kind == "db-failover":
 		return []*historyFault{h.planFault(random, kind)}
 	case len(h.withRoles("r")) < 3:
 		return nil
+	case h.isStateless:
+		return []*historyFault{{faultSpan: faultSpan{kind: kind}, machine: server, others: h.withRoles(farEnds[kind])}}
 	}
 	farEnd := h.otherThan(random, server, "r,d")
 	return []*historyFault{{faultSpan: faultSpan{kind: kind}, machine: server, others: []*historyMachine{farEnd}}}

@@ -72,6 +72,13 @@ func (h *history) foundCluster() {
 		m.process.prints(1, `^Tandem server`)
 	}
 	h.awaitReady("r")
+	h.joinWorkers()
+}
+
+// joinWorkers starts the machines that run tandem join.
+func (h *history) joinWorkers() {
+	h.Helper()
+	servers := h.withRoles("r")
 	for i, w := range joinedWorkers {
 		m := h.machine(w.name)
 		m.entrance = servers[i%len(servers)].ip
@@ -97,6 +104,9 @@ func (h *history) foundCluster() {
 // startServer starts tandem server from the binary with that name.
 func (h *history) startServer(m *historyMachine, binary string) *program {
 	h.Helper()
+	if h.isStateless {
+		return h.startCopy(m, binary)
+	}
 	args := []string{"server"}
 	if first := h.withRoles("r")[0]; m != first && m.process == nil {
 		args = append(args, "--join", first.ip, "--token", h.serverToken)
@@ -136,7 +146,10 @@ func (h *history) startOn(m *historyMachine, binary string, args []string) *prog
 		writeSettings(h.T, filepath.Join(m.home, "machine-id"), strings.ReplaceAll(identity.New().String(), "-", "")+"\n")
 		h.changeBootID(m)
 	}
-	args = append(args, "--state-dir", m.disk, "--drain-grace", "4s")
+	if m.spare == nil {
+		args = append(args, "--state-dir", m.disk)
+	}
+	args = append(args, "--drain-grace", "4s")
 	if !*historyDirect {
 		args = append(args, "--direct", "off")
 	}

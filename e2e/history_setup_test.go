@@ -80,19 +80,23 @@ func newHistory(t *testing.T, store string, servers int) *history {
 		}
 	}
 	names := hostsFor(servers)
-	if store == postgresStore {
+	if store == postgresStore || store == statelessStore && servers > 0 {
 		names = append(names, "d1")
 	} else if store != embeddedStore {
-		t.Fatalf("-history.stores: no store %q", store)
+		t.Fatalf("-history.stores: no store %q for %d servers", store, servers)
 	}
 	h := newHosts(t, names...)
+	h.hasServers, h.isStateless = servers > 0, store == statelessStore
+	if h.isStateless {
+		h.startCopies()
+		return h
+	}
 	for _, m := range h.withRoles("d") {
 		h.on(m, func() {
 			h.database = pgtest.Start(t, m.ip)
 			h.databaseURL = h.database.URL(t)
 		})
 	}
-	h.hasServers = servers > 0
 	if h.hasServers {
 		h.mountLoopDisks()
 		h.foundCluster()

@@ -90,7 +90,7 @@ func (h *history) hasLongJob(m *historyMachine) bool {
 }
 
 func (m *historyMachine) hasFault(active []*historyFault) bool {
-	return slices.ContainsFunc(active, func(f *historyFault) bool { return f.machine == m })
+	return slices.ContainsFunc(active, func(f *historyFault) bool { return f.machine == m || f.endsCopies() && m.spare != nil })
 }
 
 // workersFor returns the workers that can have a fault of that kind. Without a lease, the runs of a machine that has

@@ -25,9 +25,9 @@ var (
 	historyDuration = flag.Duration("history.duration", 20*time.Second, "how long faults go on in each seed, at least")
 	historyRuns     = flag.Int("history.runs", 100, "how many short runs are queued beside the other work")
 	historyWhole    = flag.Bool("history.whole", false, "let the faults go on until each kind has come, and all of -history.runs are accepted")
-	historyStores   = flag.String("history.stores", embeddedStore, "the stores with which each seed runs: embedded, postgres or both, with a comma")
+	historyStores   = flag.String("history.stores", embeddedStore, "the stores with which each seed runs: embedded, postgres or copies, with commas")
 	historyServers  = flag.String("history.servers", "3", "the numbers of servers with which each seed runs, with commas; 0 runs three registrars and three gateways on hosts of their own")
-	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop,stall,clock,clock-at-start,full,all-full,db-stop,db-crash,db-cut,power,sleep,vanish,kill-shims,slow,link,disk-fail,disk-hang,proxy,half", "the kinds of faults")
+	historyFaults   = flag.String("history.faults", "kill,drain,freeze,isolate,split,deaf,drop,stall,clock,clock-at-start,full,all-full,db-stop,db-crash,db-cut,power,sleep,vanish,kill-shims,slow,link,disk-fail,disk-hang,proxy,half,apart,no-db,db-failover,all-kill,scale", "the kinds of faults")
 	historyRoles    = flag.String("history.roles", "r,g,w,d", "which hosts get faults: r for servers or registrars, g for gateways, w for workers, d for the database")
 	historyAtOnce   = flag.Int("history.at-once", 2, "how many faults there are at a time; with 1, -history.roles r and -history.servers 0, no request may fail and no running job die")
 	historyDirect   = flag.Bool("history.direct", true, "let nodes connect directly")
@@ -69,6 +69,9 @@ func TestLongHistory(t *testing.T) {
 			h.awaitService()
 			lists := h.record(seed)
 			h.verify(lists)
+			if h.isStateless {
+				h.verifyTerms()
+			}
 			if h.hasServers {
 				h.awaitCheck()
 			}
@@ -88,6 +91,7 @@ type history struct {
 	began    time.Time
 
 	hasServers             bool // It runs tandem server and tandem join, and not "registrar serve" and "node run".
+	isStateless            bool // Its servers are copies without state.
 	joinToken, serverToken string
 	hasLoopDisks           bool   // The disks of its servers can fail and hang.
 	userHome               string // It has the login for commands.
@@ -96,6 +100,7 @@ type history struct {
 	workers     []*program     // All that have run. Only the goroutine of the test uses it.
 	goServices  []*program     // The same for the Go services.
 	database    *pgtest.Server // Nil with the embedded store.
+	standby     *pgtest.Server // Nil unless the servers are copies without state.
 	databaseURL string
 	deaths      map[string]int // How many nodes of each name have ended. Only the goroutine of the test uses it.
 	bulkLeft    atomic.Int64   // How many runs the bulk clients have yet to queue.
@@ -126,6 +131,7 @@ type historyMachine struct {
 	router   *host            // Not nil if it is behind NAT. Its ip is then that of the router.
 	balancer *historyBalancer // Not nil if it reaches the servers only through that.
 	loop     *loopDisk        // Not nil if disk is one.
+	spare    []string         // The addresses that a copy without state takes in turn, beside its ip.
 	entrance string           // The address with which it joins.
 	hasLease bool
 	bootedAt time.Time
@@ -182,11 +188,15 @@ func (h *history) record(seed uint64) map[string]historyList {
 	h.injectLastingFaults(rand.New(rand.NewPCG(seed, 0)))
 
 	h.bulkBegan = time.Now()
-	startClients(slices.Concat(
-		slices.Repeat([]step{h.runJob}, jobClients-1), slices.Repeat([]step{h.runBatch}, batchClients-1),
-		slices.Repeat([]step{h.runInGroup}, groupClients-1), slices.Repeat([]step{h.runBulk}, bulkClients),
-		[]step{h.runRetried, h.runLongTasks},
-	)...)
+	if h.isStateless && !*historyWhole { // With less work, more seeds can run at once.
+		startClients(h.runBulk, h.runLongTasks)
+	} else {
+		startClients(slices.Concat(
+			slices.Repeat([]step{h.runJob}, jobClients-1), slices.Repeat([]step{h.runBatch}, batchClients-1),
+			slices.Repeat([]step{h.runInGroup}, groupClients-1), slices.Repeat([]step{h.runBulk}, bulkClients),
+			[]step{h.runRetried, h.runLongTasks},
+		)...)
+	}
 	if *historyPrefetch {
 		startClients(h.runPoolBurst)
 		if h.hasServers {

@@ -58,14 +58,22 @@ func newLab(t *testing.T, names ...string) *lab {
 	}
 	t.Cleanup(l.remove)
 	l.ip("", "-n "+l.id+"-switch", "link add br0 type bridge", "link set br0 up")
-	for i, name := range names {
-		h := &host{lab: l, name: name, ip: fmt.Sprintf("10.77.0.%d", i+1)}
-		l.hosts = append(l.hosts, h)
-		l.ip("", "", "netns add "+h.ns(), fmt.Sprintf("link add eth0 netns %s type veth peer name v%d netns %s-switch", h.ns(), i, l.id))
-		l.ip("", "-n "+l.id+"-switch", fmt.Sprintf("link set v%d master br0 up", i))
-		l.ip("", "-n "+h.ns(), "link set lo up", "addr add "+h.ip+"/24 dev eth0", "link set eth0 up")
+	for _, name := range names {
+		l.addHost(name)
 	}
 	return l
+}
+
+// addHost connects a new host, with the next address.
+func (l *lab) addHost(name string) *host {
+	l.Helper()
+	i := len(l.hosts)
+	h := &host{lab: l, name: name, ip: fmt.Sprintf("10.77.0.%d", i+1)}
+	l.hosts = append(l.hosts, h)
+	l.ip("", "", "netns add "+h.ns(), fmt.Sprintf("link add eth0 netns %s type veth peer name v%d netns %s-switch", h.ns(), i, l.id))
+	l.ip("", "-n "+l.id+"-switch", fmt.Sprintf("link set v%d master br0 up", i))
+	l.ip("", "-n "+h.ns(), "link set lo up", "addr add "+h.ip+"/24 dev eth0", "link set eth0 up")
+	return h
 }
 
 // ip runs commands of ip, with flags before them.

@@ -13,6 +13,8 @@ import (
 // The diary has a line for each event: its time in milliseconds, its kind, a process, a name, a fence and a number.
 //
 //	start, ready, pause, resume, stop, crash, exit   the trial does or sees this; code has the exit code
+//	stateless                                        the copies keep no state
+//	apart, no-db, healed                             such a copy is cut off from the others, or from the database; that ends
 //	stopping, cleanup                                a copy has seen the signal; its cleanup runs
 //	open, close                                      an entity or a term of the singleton begins or ends
 //	saved, unsaved                                   a hook has succeeded or failed
@@ -30,6 +32,8 @@ const (
 	weekNever  weekTime = math.MaxInt64 / 2
 	// weekTakeover is how long a name has no holder after a crash, or after the start of the only server, with a reserve.
 	weekTakeover = 15 * weekSecond
+	// weekVoterSilence is how long copies without state have no voter after they have lost its host, or the database is back.
+	weekVoterSilence = 4 * weekSecond
 	// weekReconnect is how long processes get to find each other again.
 	weekReconnect = 3 * weekSecond
 )
@@ -110,6 +114,9 @@ func readWeekDiary(text string) *weekDiary {
 		}
 	}
 	d.findTroubles()
+	if d.isStateless() {
+		d.findVoterTroubles()
+	}
 	return d
 }
 
@@ -167,6 +174,40 @@ func (d *weekDiary) findTroubles() {
 	}
 }
 
+func (d *weekDiary) isStateless() bool { return len(d.byEvent["stateless"]) > 0 }
+
+// findVoterTroubles notes when copies without state grant no new name. Any of them may host the voter, and the next host
+// waits for a takeover from when it has the database. A copy that is apart is as absent as one that is paused.
+func (d *weekDiary) findVoterTroubles() {
+	ready := make(map[string]bool) // The copies.
+	for _, e := range d.entries {
+		same := func(p string) bool { return p == e.process }
+		isCopy, back := isWeekCopy(e.process), weekNever
+		switch {
+		case isCopy && e.event == "ready":
+			ready[e.process] = true
+		case isCopy && e.event == "stop":
+			delete(ready, e.process)
+		case isCopy && e.event == "crash":
+			delete(ready, e.process)
+			back = e.at
+		case isCopy && e.event == "pause", e.event == "no-db":
+			back = e.at
+		case e.event == "apart":
+			d.troubles = append(d.troubles, weekSpan{e.at, d.next("healed", e.at, same) + weekReconnect})
+		case e.process == weekDatabase && e.event == "stop":
+			back = d.next("ready", e.at, same)
+		}
+		if back == weekNever {
+			continue
+		}
+		if len(ready) == 0 {
+			back = d.next("ready", back, isWeekCopy)
+		}
+		d.troubles = append(d.troubles, weekSpan{e.at, back + weekVoterSilence + weekTakeover})
+	}
+}
+
 // healthyUntil returns when the first trouble from since on begins. That is since if the cluster is not healthy then.
 func (d *weekDiary) healthyUntil(since weekTime) weekTime {
 	until := weekNever
@@ -179,14 +220,19 @@ func (d *weekDiary) healthyUntil(since weekTime) weekTime {
 }
 
 // mayLoseLease reports whether the trial has kept process from the servers for about a lease, at some time between from
-// and to. A server that stops must stay for a copy that stops, too, so embedded ones never do that.
+// and to. A server that stops must stay for a copy that stops, too, so embedded ones never do that. Copies
+// without state have no voter while their database is away.
 func (d *weekDiary) mayLoseLease(process string, from, to weekTime) bool {
 	const lasting = 7 * weekSecond // A lease lasts for 10 seconds from its last renewal.
-	return slices.ContainsFunc(slices.Concat(d.byEvent["pause"], d.byEvent["stop"], d.byEvent["crash"]), func(e weekEntry) bool {
+	return slices.ContainsFunc(slices.Concat(d.byEvent["pause"], d.byEvent["stop"], d.byEvent["crash"], d.byEvent["apart"]), func(e weekEntry) bool {
 		var back weekTime
 		switch {
 		case e.event == "pause" && (e.process == process || isWeekServer(e.process)):
 			back = d.next("resume", e.at, func(p string) bool { return p == e.process })
+		case e.event == "apart" && e.process == process:
+			back = d.next("healed", e.at, func(p string) bool { return p == process })
+		case e.process == weekDatabase && d.isStateless():
+			back = d.next("ready", e.at, func(p string) bool { return p == weekDatabase }) + weekVoterSilence
 		case e.event == "stop" && d.when("stop", process) <= e.at+weekSecond/10 && d.when("stopping", process) < d.when("exit", e.process):
 			return false
 		case isWeekServer(e.process):
@@ -198,8 +244,16 @@ func (d *weekDiary) mayLoseLease(process string, from, to weekTime) bool {
 	})
 }
 
-// mayLoseLink reports whether a copy or the server was killed or paused between from and to. That fails the messages in transit.
+// sleepsThrough reports whether the process of l is paused at that time, has been so for about a lease, and ends l on waking.
+func (d *weekDiary) sleepsThrough(l *weekLife, at weekTime) bool {
+	same := func(p string) bool { return p == l.process }
+	woken := d.next("resume", at, same)
+	return woken < d.next("pause", at, same) && d.mayLoseLease(l.process, at, at) && d.end(l) <= woken+weekSecond
+}
+
+// mayLoseLink reports whether a copy or the server was killed, paused or apart between from and to. That fails the
+// messages in transit.
 func (d *weekDiary) mayLoseLink(from, to weekTime) bool {
 	carries := func(process string) bool { return isWeekCopy(process) || isWeekServer(process) }
-	return min(d.next("crash", from, carries), d.next("pause", from, carries)) <= to
+	return min(d.next("crash", from, carries), d.next("pause", from, carries), d.next("apart", from, carries)) <= to
 }

@@ -315,8 +315,7 @@ func (l *weekLoad) ask(site, path string, asked weekRequest) (answer weekStatus,
 		return answer, errors.New("no web server is up")
 	}
 	body, _ := json.Marshal(asked) // It can always be encoded.
-	client := http.Client{Timeout: weekPatience, Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := client.Post("http://"+servers[rand.IntN(len(servers))].addr+"/"+path, "application/json", bytes.NewReader(body))
+	response, err := l.site.client().Post("http://"+servers[rand.IntN(len(servers))].addr+"/"+path, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return answer, err
 	}

@@ -273,7 +273,8 @@ func (v *weekVerdict) judgePrices(l *weekLife) {
 	}
 }
 
-// judgeTerms demands that a term of the singleton begins after the end of the last one, and has a higher fence.
+// judgeTerms demands that a term of the singleton begins after the end of the last one, and has a higher fence. Only
+// the fence protects against a term whose process is paused for longer than its lease.
 func (v *weekVerdict) judgeTerms() {
 	var last *weekLife
 	for _, l := range v.lives {
@@ -282,7 +283,7 @@ func (v *weekVerdict) judgeTerms() {
 		}
 		if last != nil {
 			v.counts["terms: followed another"]++
-			if v.end(last) > l.at || last.fence >= l.fence {
+			if v.end(last) > l.at && !v.sleepsThrough(last, l.at) || last.fence >= l.fence {
 				v.fault("%v overlaps %v or has no higher fence", l, last)
 			}
 		}

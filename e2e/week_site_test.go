@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -54,6 +55,7 @@ type weekProcess struct {
 	settings   []string // Variables, or the flags of a server.
 	hasServer  bool
 	version    weekVersion
+	host       *host // Nil unless it is a copy without state.
 }
 
 // A weekSite is the cluster and its applications.
@@ -71,6 +73,10 @@ type weekSite struct {
 
 	url, joinToken string
 
+	// These are nil unless the copies keep no state. front has the visitors, a load balancer and all other processes.
+	front, databaseHost *host
+	standby             *pgtest.Server
+
 	mu        sync.Mutex
 	processes []*weekProcess // Those that are ready. Like a load balancer, the load sends its requests to these.
 }
@@ -83,6 +89,10 @@ func startWeekSite(t *testing.T, python, store string, isEmbedded, isShort bool)
 	s.check(os.WriteFile(filepath.Join(s.dir, "diary"), nil, 0o600))
 	artifacts := t.ArtifactDir()
 	t.Cleanup(func() { s.keepDiary(artifacts) })
+	if store == statelessStore {
+		s.startStateless()
+		return s
+	}
 	if store == "postgres" {
 		s.database = pgtest.Start(t, "")
 		s.env = []string{"TANDEM_DATABASE=" + s.database.URL(t)}
@@ -121,10 +131,12 @@ func (s *weekSite) newProcess(role string) *weekProcess {
 	s.starts++
 	p := &weekProcess{role: role, name: fmt.Sprint(role, s.starts), addr: testkit.FreeAddr(s.T), version: s.version}
 	p.home = filepath.Join(s.dir, p.name)
-	switch role {
-	case weekWeb:
+	switch {
+	case role == weekWeb:
 		p.home = filepath.Join(s.dir, weekWeb) // It has the login.
-	case weekCopy:
+	case role == weekCopy && s.isStateless():
+		p.hasServer, p.settings = true, s.env
+	case role == weekCopy:
 		p.settings = []string{"TANDEM_CLUSTER=" + s.url, "TANDEM_JOIN_TOKEN=" + s.joinToken}
 	}
 	return p
@@ -153,6 +165,10 @@ func (s *weekSite) homeEnv(home string) []string {
 func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 	s.starts++
 	p.id = fmt.Sprint(p.name, ".", s.starts)
+	if p.role == weekCopy && s.isStateless() {
+		p.host = s.front.lab.addHost(p.id)
+		p.addr = p.host.ip + ":8000"
+	}
 	env := append(s.homeEnv(p.home), "WEEK_DIR="+s.dir, "WEEK_PROCESS="+p.id, "WEEK_ADDR="+p.addr, "WEEK_START="+p.version.start)
 	var cmd *exec.Cmd
 	switch p.role {
@@ -161,7 +177,10 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 		env = append(env, s.env...)
 	case weekCopy:
 		cmd = exec.Command(filepath.Join(bin, "week"))
-		env = slices.Concat(env, p.settings, []string{"TANDEM_NAME=" + p.name, "TANDEM_STATE_DIR=" + filepath.Join(p.home, "data")})
+		env = slices.Concat(env, p.settings, []string{"TANDEM_NAME=" + p.name})
+		if !s.isStateless() {
+			env = append(env, "TANDEM_STATE_DIR="+filepath.Join(p.home, "data"))
+		}
 		if p.version.hasField {
 			env = append(env, "WEEK_FIELD=1")
 		}
@@ -176,6 +195,9 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 		env = append(env, "TANDEM_JOIN_TOKEN="+s.joinToken)
 	case weekWeb:
 		cmd = exec.Command(s.python, "shop.py")
+	}
+	if s.isStateless() {
+		cmd = exec.Command("ip", append([]string{"netns", "exec", cmp.Or(p.host, s.front).ns()}, cmd.Args...)...)
 	}
 	source, err := filepath.Abs("../clients/python/src")
 	s.check(err)
@@ -241,10 +263,10 @@ func (s *weekSite) add(role string, v weekVersion) *weekProcess {
 	return s.startAgain(p)[0]
 }
 
-// replace returns a process with the version v in place of p. A server restarts on its machine. Any other process stops
-// when a new machine is ready, and never returns.
+// replace returns a process with the version v in place of p. A server with state restarts on its machine. Any other
+// process stops when a new machine is ready, and never returns.
 func (s *weekSite) replace(p *weekProcess, v weekVersion) *weekProcess {
-	if !p.hasServer {
+	if !p.hasServer || s.isStateless() {
 		defer s.stopAll([]*weekProcess{p})
 		return s.add(p.role, v)
 	}
@@ -299,11 +321,6 @@ func (s *weekSite) stopAll(all []*weekProcess) {
 		s.record("code", p.id, code)
 		s.mark("exit", p)
 	}
-}
-
-func (s *weekSite) kill(p *weekProcess) {
-	s.end("crash", p, syscall.SIGKILL)
-	s.exitOf(p)
 }
 
 func (s *weekSite) end(event string, p *weekProcess, signal syscall.Signal) {

@@ -23,10 +23,11 @@ import (
 // deploys, stops and one crash. The applications keep the default settings, except that most jobs run at least once.
 // week_site_test.go has the processes. For jobs, week_load_test.go has the work, and week_check_test.go the rules. For the
 // actors of the Go application, week_visits_test.go has the work, week_diary_test.go the facts, and week_rules_test.go the rules.
+// week_stateless_test.go has what differs for copies without state.
 
 var (
 	weekSeed   = flag.Uint64("week.seed", 1, "the first seed of TestLongWeek")
-	weekStores = flag.String("week.stores", "embedded,postgres", "the stores of TestLongWeek")
+	weekStores = flag.String("week.stores", "embedded,postgres", "the stores of TestLongWeek: embedded, postgres or copies, with commas")
 )
 
 // A weekEvent returns when the site is whole again.
@@ -68,6 +69,10 @@ func TestLongWeek(t *testing.T) {
 			t.Run(fmt.Sprintf("%s,seed=%d", store, *weekSeed+i), func(t *testing.T) {
 				t.Parallel()
 				w := newWeek(t, *weekSeed+i, store, false)
+				if w.isStateless() {
+					w.live(w.drawStatelessEvents()...)
+					return
+				}
 				events := slices.Clone(weekEvents)
 				w.rand.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
 				events = events[:5]
@@ -246,7 +251,9 @@ func (w *week) restartAll() {
 	for _, group := range order {
 		w.stopAll(group)
 	}
-	if w.database != nil {
+	if w.isStateless() {
+		w.restartStore()
+	} else if w.database != nil {
 		w.database.Restart(w.T)
 	}
 	w.startAgain(all...)
@@ -277,7 +284,7 @@ func (w *week) restartStore() {
 		defer w.record("ready", weekDatabase, 0)
 		w.database.Stop()
 		time.Sleep(w.between(time.Second, 5*time.Second))
-		w.database.Restart(w.T)
+		w.onDatabaseHost(func() { w.database.Restart(w.T) })
 		return
 	}
 	for _, p := range w.all() {
@@ -290,17 +297,25 @@ func (w *week) restartStore() {
 
 // crash kills a process, and a copy if that is none. A server starts again. Another process may instead be replaced by a new machine.
 func (w *week) crash() {
-	defer w.load.withoutCharges()() // They do not run at least once, so a crash may lose them.
 	victims := []*weekProcess{w.anyNode()}
 	if victims[0].role != weekCopy {
 		copies := w.withRole(weekCopy)
 		victims = append(victims, copies[w.rand.IntN(len(copies))])
 	}
+	w.crashAll(victims)
+}
+
+// crashAll kills processes at once. The last one must be a copy.
+func (w *week) crashAll(victims []*weekProcess) {
+	defer w.load.withoutCharges()() // They do not run at least once, so a crash may lose them.
 	w.writeOn(victims[len(victims)-1], "account")
 	w.load.queueMails(6, 3000) // So the process probably dies with work.
 	time.Sleep(time.Second)
 	for _, p := range victims {
-		w.kill(p)
+		w.end("crash", p, syscall.SIGKILL)
+	}
+	for _, p := range victims {
+		w.exitOf(p)
 	}
 	time.Sleep(w.between(time.Second, 3*time.Second))
 	for _, p := range victims {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"strconv"
 	"sync"
@@ -77,12 +78,20 @@ func (w *week) beginUpload(p *weekProcess, length time.Duration) (wait func() er
 	return func() error { uploading.Wait(); return err }
 }
 
+// client returns the client of a visitor.
+func (s *weekSite) client() *http.Client {
+	transport := &http.Transport{DisableKeepAlives: true}
+	if s.isStateless() {
+		transport.DialContext = func(_ context.Context, _, addr string) (net.Conn, error) { return s.front.dial(addr) }
+	}
+	return &http.Client{Timeout: weekPatience, Transport: transport}
+}
+
 // visit sends a request to the copy p. Any goroutine may call it.
 func (s *weekSite) visit(p *weekProcess, path string, v weekVisit) error {
 	v.Number = int(s.numbers.Add(1))
 	body, _ := json.Marshal(v) // It can always be encoded.
-	client := http.Client{Timeout: weekPatience, Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := client.Post("http://"+p.addr+"/"+path, "application/json", bytes.NewReader(body))
+	response, err := s.client().Post("http://"+p.addr+"/"+path, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

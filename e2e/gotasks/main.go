@@ -35,17 +35,24 @@ func main() {
 	flag.StringVar(&m.dir, "dir", "", "directory with the logbook")
 	flag.StringVar(&m.host, "host", "", "name of the machine in the logbook")
 	addr := flag.String("relay", "", "host:port at which to take requests for a client, instead")
+	flag.BoolVar(&m.hasTerms, "terms", false, "also run entities and a singleton")
 	flag.Parse()
 	if *addr != "" {
 		log.Fatal(serveRelay(*addr))
 	}
-	service.Main(cluster.FromEnv(), m.setUp)
+	cfg := cluster.FromEnv()
+	if m.hasTerms {
+		cfg.Kinds = []cluster.Kind{{Name: "guest", Allow: cluster.AllowAll, Serve: m.serveGuest, Idle: time.Second}}
+	}
+	service.Main(cfg, m.setUp)
 }
 
 // A machine runs tasks.
 type machine struct {
 	dir, host string
+	hasTerms  bool
 	logbook   *os.File
+	terms     *os.File
 	tasks     *cluster.Portal
 }
 
@@ -53,6 +60,11 @@ func (m *machine) setUp(ctx context.Context, node *cluster.Node) (err error) {
 	m.tasks = node.Named(actor)
 	if m.logbook, err = os.OpenFile(filepath.Join(m.dir, "logbook"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
 		return err
+	}
+	if m.hasTerms {
+		if err := m.startTerms(ctx, node); err != nil {
+			return err
+		}
 	}
 	defaults := cluster.RunOptions{RetryOn: "error,drained,lost", RetryDelay: 100 * time.Millisecond}
 	if _, err = node.Spawn(ctx, actor, work.Serve(m.run).WithLimit(4).WithPrefetch(true).WithDefaults(defaults)); err == nil {
