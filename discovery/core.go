@@ -26,6 +26,7 @@ type core struct {
 	lastTick     time.Time // a large gap to now shows that this process was paused
 	busError     string    // why the bus is down; empty if it works
 	health       int       // memberlist's health score; 0 is healthy
+	listed       []string  // see tickInfo.listed
 	isAlone      bool      // see tickInfo.alone
 	started      time.Time
 	pausedUntil  time.Time // probes are suspended until then, because the bus was down
@@ -193,7 +194,7 @@ func (c *core) tick(now time.Time, s *tickInfo) {
 	c.registrars.update(now, s.alive)
 	c.registrars.forgetDead(s.gone)
 	if s.listed != nil {
-		c.registrars.keepListed(s.listed)
+		c.followList(s.listed)
 	}
 	c.updateRotation()
 	c.sendSuspects()

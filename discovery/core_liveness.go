@@ -42,7 +42,7 @@ type liveness struct {
 	lastSeen   time.Time // when another registrar last heard the instance
 	needsProbe bool      // there is evidence of a failure that no probe has settled yet
 	refuted    bool      // the instance refuted its tombstone, but has not been heard here since
-	replaced   bool      // a newer instance has the same name, and this one has been silent since
+	replaced   bool      // a newer instance has the same name or its server is gone, and this one has been silent since
 	probing    bool      // a probe is in flight
 	probedAt   time.Time // when the last probe began
 	retryAt    time.Time // earliest time of the next probe

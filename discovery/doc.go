@@ -63,7 +63,8 @@
 //  12. Mass failure. If more than three instances, and more than 30 % of all, would be evicted within
 //     10 s, each stays suspect for a minute first, unless enough of them answer. Further failures do not
 //     extend that minute, and time in which evictions are blocked is no part of it. An instance that fell
-//     silent before a newer one with its name appeared was restarted, and does not count.
+//     silent before a newer one with its name appeared was restarted, and does not count. Nor does the node of a
+//     stateless copy that has left the list of servers.
 //  13. Confirmation. An eviction takes two rounds of probes, 600 ms apart, so that a connection that
 //     was reset has time to return. With three or more registrars, two others then probe the instance
 //     for up to 500 ms and vote. At least one must find it dead, and none may find it alive. With two

@@ -43,9 +43,17 @@ func (r *registrarSet) forgetDead(names []string) {
 	r.others = slices.DeleteFunc(r.others, func(k *knownRegistrar) bool { return !k.alive && slices.Contains(names, k.Name) })
 }
 
-// keepListed stops counting the dead registrars that do not have one of these names.
-func (r *registrarSet) keepListed(names []string) {
+// followList applies an open list with these names. A dead registrar that is not on it no longer counts. Its successor
+// has another name, so leaving the list takes the place of a restart for its node (rule 12).
+func (c *core) followList(names []string) {
+	r := &c.registrars
 	r.others = slices.DeleteFunc(r.others, func(k *knownRegistrar) bool { return !k.alive && !slices.Contains(names, k.Name) })
+	for _, name := range (serverlist.List{Names: c.listed}).Down(names) {
+		for _, inst := range c.byName[serverlist.NodeOf(name)] {
+			inst.replaced = true
+		}
+	}
+	c.listed = names
 }
 
 // followSeeds starts a search at once if an open list has a new address. Only the loop of the registrar calls it.

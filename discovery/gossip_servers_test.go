@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -50,4 +51,25 @@ func TestGossip_anOpenListIsFollowedAtOnceAndLeavesNoTrace(t *testing.T) {
 			t.Errorf("the member that has left is known: %t; the addresses are %v", isKnown, stays.Peers())
 		}
 	})
+}
+
+func TestCore_theNodesOfCopiesThatAreGoneAreNoMassFailure(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, 2)
+	names := []string{"stays"}
+	for n := range byte(massFailureMin + 1) {
+		a := newAuthor(n)
+		names = append(names, fmt.Sprint("copy", n))
+		a.head.Node.Name = serverlist.NodeOf(names[n+1])
+		b.heartbeat(a).suspectSince = b.now
+	}
+	b.followList(names)
+	if !b.isMassFailure(b.now) {
+		t.Error("silent nodes of listed copies are no mass failure")
+	}
+	b.registrars.update(b.now, nil)
+	b.followList(names[:1])
+	if known, _ := b.registrars.count(); known != 1 || b.isMassFailure(b.now) {
+		t.Errorf("%d registrars count, and a mass failure is %t", known, b.massFailure)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
+	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
 // formatVersion is the version of ledger.json, machines.json and cluster.json.
@@ -63,7 +64,7 @@ type Server struct {
 }
 
 // Node returns the name of the node that has the gateway and the pools of s.
-func (s Server) Node() string { return s.Name + "-server" }
+func (s Server) Node() string { return serverlist.NodeOf(s.Name) }
 
 // At returns host:port for one of the ports of s.
 func (s Server) At(port int) string { return net.JoinHostPort(s.Host, strconv.Itoa(port)) }

@@ -24,6 +24,9 @@ type List struct {
 	IsOpen bool
 }
 
+// NodeOf returns the name of the node that has the gateway and the pools of a server.
+func NodeOf(server string) string { return server + "-server" }
+
 // Down returns the listed servers that are not in up.
 func (l List) Down(up []string) []string {
 	return slices.DeleteFunc(slices.Clone(l.Names), func(name string) bool { return slices.Contains(up, name) })
