@@ -15,7 +15,7 @@ const usagePool = "run a pool that starts a program for each job, given as `NAME
 
 const usageOrigin = "`origins` whose web pages may use the gateway (CORS), like https://app.example.com (default: none)"
 
-const usageLostAfter = "stop a run when the registrars have not confirmed it for this long, like 5m or never, so that they can call it lost; a run or a function may set its own; also $TANDEM_LOST_AFTER (default: at most 5m on an ephemeral machine; else 15m for a run that is in a group, retried when lost, or queued for an entity; else never)"
+const usageLostAfter = "stop a run when the registrars have not confirmed it for this long, like 5m or never, so that they can call it lost; a run or a function may set its own; also $TANDEM_LOST_AFTER (default: at most 5m on an ephemeral machine or a server without state; else 15m for a run that is in a group, retried when lost, or queued for an entity; else never)"
 
 // options has all that a user can say about a node: its Config, and where the rest of that comes from.
 type options struct {
