@@ -15,14 +15,15 @@ import (
 
 const fenceOf = cluster.Func[int, uint64]("fence")
 
+var room = cluster.Kind{Name: "room", Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
+	return []cluster.Endpoint{fenceOf.Serve(func(ctx context.Context, _ int) (uint64, error) {
+		fence, _ := cluster.Fence(ctx)
+		return fence, nil
+	})}, nil
+}}
+
 func TestStart_theOnlyServerWaitsForNoLeaseAfterAnOrderlyStop(t *testing.T) {
 	t.Parallel()
-	room := cluster.Kind{Name: "room", Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
-		return []cluster.Endpoint{fenceOf.Serve(func(ctx context.Context, _ int) (uint64, error) {
-			fence, _ := cluster.Fence(ctx)
-			return fence, nil
-		})}, nil
-	}}
 	for _, store := range []string{"embedded", "postgres"} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
