@@ -1,4 +1,4 @@
-//go:build linux || darwin
+//go:build linux
 
 package server_test
 
@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 	"github.com/tandem-actors/tandem/server"
 )
 
@@ -36,11 +36,11 @@ func (s *terms) run(ctx context.Context) error {
 func TestStart_noEntityWaitsForLeasesWhileAllCopiesAreReplaced(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)
-	// A wait for such a lease would outlast the test.
-	cfg := server.Config{Secret: oldSecret, Database: pgtest.URL(t), Listen: anyPort, Node: cluster.Config{Kinds: []cluster.Kind{room}, Lease: time.Hour}}
+	c := newCopies(t)
+	c.cfg.Node = cluster.Config{Kinds: []cluster.Kind{room}, Lease: time.Hour} // A wait for such a lease would outlast the test.
 	clock := &terms{t: t}
 	launch := func() (s *server.Server, stop func()) {
-		s = start(t, cfg)
+		s = start(t, c.cfg)
 		ended := make(chan error, 1)
 		go func() { ended <- s.Node().Singleton(t.Context(), "clock", clock.run) }()
 		return s, func() {
@@ -61,7 +61,15 @@ func TestStart_noEntityWaitsForLeasesWhileAllCopiesAreReplaced(t *testing.T) {
 			t.Fatalf("the lobby has the number %d after %d, and the error %v", fence, lobby, err)
 		}
 		lobby = fence
-		testkit.Eventually(t, "the singleton runs", func() bool { return clock.running.Load() == 1 })
+		if c.token == "" {
+			c.watch(s)
+		}
+		api := c.api(s.URL())
+		testkit.Eventually(t, "the singleton runs, and the copy lists its term", func() bool {
+			list, err := api.Leases(t.Context(), httpapi.LeaseQuery{Name: "clock"})
+			isListed := err == nil && len(list.Leases) == 1 && list.Leases[0].Fence == clock.fence.Load()
+			return isListed && clock.running.Load() == 1
+		})
 	}
 
 	var stops []func() // Of the copies that run, the oldest first.

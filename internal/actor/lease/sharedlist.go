@@ -18,8 +18,8 @@ const (
 	maxLeaseSize = 2048
 	// listRetry is how long a copy waits for the first part of a list before it asks again. The host may be changing.
 	listRetry = time.Second
-	// listTimeout is how long it waits for each part.
-	listTimeout = 6 * time.Second
+	// listTimeout is how long it waits for each part. Commands wait longer, so that they get the reason.
+	listTimeout = 3 * time.Second
 )
 
 var errNoHost = errors.New("the copy that grants the leases does not answer; try again, or run: tandem check")
