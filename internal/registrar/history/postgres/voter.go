@@ -47,14 +47,14 @@ func (t *VoterTable) Read(ctx context.Context, withState bool) (v lease.View, er
 	var dispatches *bool
 	err = t.executor(ctx).Query(ctx, readVoter, withState, uuid(t.store.cfg.ID)).Scan(
 		&v.Version, &v.Host, &v.Name, &v.Promise, &v.Ceiling, &v.State, &v.HasState, &v.Run, &v.Clock, &dispatches)
-	switch {
-	case err != nil:
+	if err != nil {
 		return v, t.fail(err)
-	case dispatches == nil:
-	case *dispatches:
-		v.Dispatcher = lease.ThisCopy
-	default:
+	}
+	if dispatches != nil {
 		v.Dispatcher = lease.OtherCopy
+		if *dispatches {
+			v.Dispatcher = lease.ThisCopy
+		}
 	}
 	if v.Host != t.host {
 		t.Close()
