@@ -84,7 +84,8 @@ func (c *copies) probe(url string) error {
 		return err
 	}
 	defer answer.Body.Close()
-	if text, _ := io.ReadAll(answer.Body); answer.StatusCode != http.StatusOK {
+	if answer.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(answer.Body)
 		return fmt.Errorf("%s: %s: %s", url, answer.Status, text)
 	}
 	return nil
@@ -245,4 +246,3 @@ func TestCopies_oneServesAloneAndTakesBackThoseThatReturn(t *testing.T) {
 	proxy.Cut()
 	c.areWell(stays.URL(), frozen.url())
 }
-

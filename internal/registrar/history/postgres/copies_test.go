@@ -88,3 +88,17 @@ func TestCopies_P12_aCopyMakesDoWithTheConnectionsThatItHas(t *testing.T) {
 		t.Errorf("a copy that waits to lead has a problem: %v", s.health.leadErr)
 	}
 }
+
+func TestCopies_P8_aNewCopyWaitsForTheLastLeaderAfterAFailover(t *testing.T) {
+	t.Parallel()
+	database := pgtest.URL(t)
+	earlier, err := Open(Config{Address: address(t, database), Timeout: testkit.Timeout})
+	check(t, err)
+	testkit.Retry(t, func() error { return earlier.checkUsable(t.Context()) })
+	check(t, earlier.Close())
+	pgtest.Exec(t, database, `UPDATE tandem_term SET registrar = gen_random_uuid(); UPDATE tandem_meta SET server = 'earlier', timeline = 'earlier'`)
+	awaitProblem(t, start(t, database, Config{IsStateless: true}), errComparing.Error())
+	if epoch := pgtest.Exec(t, database, `SELECT epoch FROM tandem_meta`); epoch != "0" {
+		t.Error("the runs are on hold")
+	}
+}
