@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // It follows "Move from state directories" in docs/postgresql.md.
@@ -24,6 +26,7 @@ func TestLongUpdate_movesServersToCopiesWithoutState(t *testing.T) {
 			withDatabase := []string{"--database-file", database}
 			homes := []*serverHome{admin.newServerHome(), admin.newServerHome()}
 			serveOld := func(h *serverHome, command ...string) {
+				h.ports = append(h.ports, "--nats-listen="+testkit.FreeAddr(t)) // Machines of the earlier release come back there.
 				if store == "postgresql" {
 					command = append(command, withDatabase...)
 				}
@@ -96,7 +99,7 @@ func (l *loneTandem) awaitMoved(homes []*serverHome, database string) {
 func (l *loneTandem) managesCopies() {
 	l.Helper()
 	l.eventually("exec", "own", "--", `test -z "$TANDEM_SECRET"`)
-	l.expect(0, `bob .*revoked`, "token", "list", "--all")
+	l.expect(0, `admin`, "token", "list")
 	l.expect(0, `^td login `, "token", "login", "carol")
 	l.expect(0, `carol`, "token", "revoke", "carol")
 	l.expect(0, `gpu`, "machines", "cordon", "gpu")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -156,9 +157,10 @@ func getenv(name string) string { return strings.TrimSpace(os.Getenv(name)) }
 // isStateless reports whether c is that of a copy without state.
 func (c *Config) isStateless() bool { return strings.TrimSpace(c.Secret) != "" && c.Database != "" }
 
-// portsDir returns the directory that keeps the ports, or "" if they need not last.
+// portsDir returns the directory that keeps the ports, or "". A copy without state uses those from before its move, because
+// its machines look for it there.
 func (c *Config) portsDir() string {
-	if c.isStateless() {
+	if _, err := os.Stat(filepath.Join(c.Dir, portsFile)); err != nil && c.isStateless() {
 		return ""
 	}
 	return c.Dir

@@ -136,11 +136,8 @@ func checkFree(addr string) error {
 
 func (p *ports) at(port uint16) string { return net.JoinHostPort(p.Host, strconv.Itoa(int(port))) }
 
-// save keeps p in dir, unless that is empty. A full disk must not keep a server from starting, so a failure is only logged.
+// save keeps p in dir. A full disk must not keep a server from starting, so a failure is only logged.
 func (p *ports) save(dir string, log *slog.Logger) {
-	if dir == "" {
-		return
-	}
 	data, err := json.MarshalIndent(p, "", "  ")
 	if err == nil {
 		err = statedir.ReplacePrivate(filepath.Join(dir, portsFile), append(data, '\n'))

@@ -57,7 +57,9 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	cfg.Registrar.Started = func(v daemon.Votes) { votes = v }
 	cfg.Ready = func(self enroll.Server, state *enroll.State) error {
 		s.self, s.state = self, state
-		p.save(c.portsDir(), log)
+		if !c.isStateless() {
+			p.save(c.Dir, log)
+		}
 		return nil
 	}
 	cfg.Await = func(ctx context.Context, n runner.ReadyNode) error {

@@ -51,7 +51,10 @@ func TestStart_copiesTakeOverADirectoryAndChangeTheirSecret(t *testing.T) {
 	wantRefusal(t, server.Config{Dir: t.TempDir(), Database: url, Listen: anyPort}, "belongs to another cluster")
 	wantRefusal(t, server.Config{Secret: oldSecret, Database: url, Listen: anyPort}, "keep their keys in directories")
 
-	moved := start(t, server.Config{Dir: dir, Secret: oldSecret, Database: url, Listen: anyPort})
+	moved := start(t, server.Config{Dir: dir, Secret: oldSecret, Database: url})
+	if moved.URL() != first.URL() {
+		t.Errorf("the server has moved from %s to %s", first.URL(), moved.URL())
+	}
 	join, err := moved.JoinToken(testkit.Soon(t))
 	noError(t, err)
 	wantRefusal(t, server.Config{Secret: newSecret, Database: url, Listen: anyPort}, "the secret does not open its keys")

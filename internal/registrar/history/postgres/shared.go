@@ -159,6 +159,7 @@ func MayPass(err error) bool {
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
 		return false
 	}
-	return errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(net.Error)) || errors.As(err, new(*blockedError)) ||
-		errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || pgconn.SafeToRetry(err)
+	isAway := errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(net.Error))
+	isCut := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || pgconn.SafeToRetry(err)
+	return isAway || isCut || errors.As(err, new(*blockedError))
 }
