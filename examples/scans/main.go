@@ -1,13 +1,12 @@
 // Command scans is a web service with background jobs that needs no other process. An upload fans out into one run for
 // each page, and a Stop button cancels them all. See docs/go-background.md.
 //
-// The first copy prints the variables with which further copies join it. Three copies survive the loss of one. On one
-// host, each needs its own directory and ports:
+// Alone, it keeps its queue in ./tandem-data. With a secret and PostgreSQL, any number of equal copies share that queue,
+// and keep nothing. compose.yaml and kubernetes.yaml start three. On one host, each needs its own ports:
 //
-//	TANDEM_STATE_DIR=a TANDEM_LISTEN=127.0.0.1:9001 scans -http localhost:8081
-//	export TANDEM_JOIN=… TANDEM_JOIN_TOKEN=…
-//	TANDEM_STATE_DIR=b TANDEM_LISTEN=127.0.0.1:9002 scans -http localhost:8082
-//	TANDEM_STATE_DIR=c TANDEM_LISTEN=127.0.0.1:9003 scans -http localhost:8083
+//	export TANDEM_SECRET=$(openssl rand -hex 32) TANDEM_DATABASE=postgres://… TANDEM_LISTEN=127.0.0.1:0
+//	scans -http localhost:8081
+//	scans -http localhost:8082
 package main
 
 import (

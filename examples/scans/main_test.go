@@ -35,13 +35,23 @@ type replica struct {
 	log  testkit.Log
 }
 
+// startReplica starts a copy with a directory, and waits for it.
 func startReplica(t *testing.T, env ...string) *replica {
 	t.Helper()
-	r, home := &replica{addr: testkit.FreeAddr(t)}, t.TempDir()
-	r.Cmd = exec.CommandContext(t.Context(), os.Args[0], "-http", r.addr)
-	r.Env = append([]string{
-		asProgram + "=1", "HOME=" + home, "TANDEM_STATE_DIR=" + filepath.Join(home, "state"), "TANDEM_LISTEN=" + testkit.FreeAddr(t),
-	}, env...)
+	home := t.TempDir()
+	env = append(env, "HOME="+home, "TANDEM_STATE_DIR="+filepath.Join(home, "state"), "TANDEM_LISTEN="+testkit.FreeAddr(t))
+	r := launchReplica(t, nil, env)
+	r.awaitReady(t)
+	return r
+}
+
+// launchReplica starts a copy, as the arguments of the command sandbox unless that is empty.
+func launchReplica(t *testing.T, sandbox, env []string) *replica {
+	t.Helper()
+	r := &replica{addr: testkit.FreeAddr(t)}
+	args := slices.Concat(sandbox, []string{os.Args[0], "-http", r.addr})
+	r.Cmd = exec.CommandContext(t.Context(), args[0], args[1:]...)
+	r.Env = append([]string{asProgram + "=1"}, env...)
 	r.Stdout, r.Stderr = &r.log, &r.log
 	check(t, r.Start())
 	t.Cleanup(func() {
@@ -50,8 +60,12 @@ func startReplica(t *testing.T, env ...string) *replica {
 			t.Logf("%s printed:\n%s", r.addr, &r.log)
 		}
 	})
-	testkit.Retry(t, func() error { return r.ask(http.MethodPost, "/preview", "", new(int)) })
 	return r
+}
+
+func (r *replica) awaitReady(t *testing.T) {
+	t.Helper()
+	testkit.Retry(t, func() error { return r.ask(http.MethodPost, "/preview", "", new(int)) })
 }
 
 func (r *replica) ask(method, path, body string, result any) error {
