@@ -84,7 +84,8 @@ func weakness(text string) string {
 	distinct := make(map[byte]bool)
 	for i, sequence := 0, 0; i < len(text); i++ {
 		distinct[text[i]] = true
-		if sequence++; i == 0 || text[i] != text[i-1]+1 {
+		sequence++
+		if i == 0 || text[i] != text[i-1]+1 {
 			sequence = 1
 		}
 		isRepeated := i+maxPattern <= len(text) && strings.Contains(text[i+1:], text[i:i+maxPattern])
