@@ -18,7 +18,7 @@ import (
 
 const (
 	// A statement waits for a busy connection for growAfter before it opens another, unless growAbove others wait, too.
-	growAfter = 25 * time.Millisecond
+	growAfter = 100 * time.Millisecond
 	growAbove = 6
 	// refusalPause is how long no connection is opened after the database has refused one.
 	refusalPause = time.Second
