@@ -202,7 +202,7 @@ func (d *weekDiary) findVoterTroubles() {
 			continue
 		}
 		if len(ready) == 0 {
-			back = d.next("ready", back, isWeekCopy)
+			back = d.next("start", back, isWeekCopy)
 		}
 		d.troubles = append(d.troubles, weekSpan{e.at, back + weekVoterSilence + weekTakeover})
 	}

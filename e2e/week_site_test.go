@@ -79,6 +79,7 @@ type weekSite struct {
 
 	mu        sync.Mutex
 	processes []*weekProcess // Those that are ready. Like a load balancer, the load sends its requests to these.
+	copyHosts []*host        // Of all copies without state, also of those that have ended.
 }
 
 func startWeekSite(t *testing.T, python, store string, isEmbedded, isShort bool) *weekSite {
@@ -166,8 +167,7 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 	s.starts++
 	p.id = fmt.Sprint(p.name, ".", s.starts)
 	if p.role == weekCopy && s.isStateless() {
-		p.host = s.front.lab.addHost(p.id)
-		p.addr = p.host.ip + ":8000"
+		s.giveHost(&p)
 	}
 	env := append(s.homeEnv(p.home), "WEEK_DIR="+s.dir, "WEEK_PROCESS="+p.id, "WEEK_ADDR="+p.addr, "WEEK_START="+p.version.start)
 	var cmd *exec.Cmd

@@ -3,7 +3,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -41,13 +40,7 @@ func (s *weekSite) startStateless() {
 		return err
 	}))
 	s.url = "https://" + listener.Addr().String()
-	testkit.ServeProxy(s.T, listener, func() (net.Conn, error) {
-		copies := s.withRole(weekCopy)
-		if len(copies) == 0 {
-			return nil, errors.New("no copy is ready")
-		}
-		return s.front.dial(copies[rand.IntN(len(copies))].host.ip + ":8400")
-	})
+	testkit.ServeProxy(s.T, listener, s.dialAnyCopy)
 
 	tandem := func(env []string, args ...string) string {
 		cmd := exec.CommandContext(soon(s.T), "ip", append([]string{"netns", "exec", s.front.ns(), filepath.Join(bin, "tandem")}, args...)...)
@@ -60,6 +53,28 @@ func (s *weekSite) startStateless() {
 	tandem(s.env[:1], "login", s.url)
 	s.joinToken = tandem(nil, "token", "join", "-o", "name")
 	s.startAgain(s.newProcess(weekMachine), s.newProcess(weekMachine), s.newProcess(weekWeb))
+}
+
+// dialAnyCopy connects to a copy that accepts that. As a simple load balancer does, it checks no health.
+func (s *weekSite) dialAnyCopy() (conn net.Conn, err error) {
+	s.mu.Lock()
+	hosts := slices.Clone(s.copyHosts)
+	s.mu.Unlock()
+	for _, i := range rand.Perm(len(hosts)) {
+		if conn, err = s.front.dial(hosts[i].ip + ":8400"); err == nil {
+			break
+		}
+	}
+	return conn, err
+}
+
+// giveHost puts the copy p on a new host.
+func (s *weekSite) giveHost(p *weekProcess) {
+	p.host = s.front.lab.addHost(p.id)
+	p.addr = p.host.ip + ":8000"
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.copyHosts = append(s.copyHosts, p.host)
 }
 
 // addCopies starts so many copies at once.

@@ -318,6 +318,10 @@ func (w *week) crashAll(victims []*weekProcess) {
 		w.exitOf(p)
 	}
 	time.Sleep(w.between(time.Second, 3*time.Second))
+	if len(w.withRole(weekCopy)) == 0 {
+		w.startAgain(victims...)
+		return
+	}
 	for _, p := range victims {
 		if p.hasServer || w.isShort || w.rand.IntN(2) == 0 {
 			w.startAgain(p)
