@@ -43,6 +43,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	if err != nil {
 		return err
 	}
+	hasFreePort := p.API == 0
 	releasePorts, err := p.choose()
 	if err != nil {
 		return err
@@ -52,6 +53,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	if err != nil {
 		return err
 	}
+	cfg.HasFreePort = hasFreePort
 	log := cmp.Or(node.Logger, slog.New(slog.DiscardHandler))
 	var votes daemon.Votes
 	cfg.Registrar.Started = func(v daemon.Votes) { votes = v }

@@ -43,6 +43,7 @@
 //	    back what the database has lost.
 //	E22 A copy without keys joins any peer that has them. It founds a cluster only
 //	    while no copy has keys, and all of them say so.
+//	E23 Servers tell whoever takes the port of a listed one that they expect it there.
 //	E24 A machine hears of each change of the servers from the one to which it is
 //	    connected. It saves a bounded list, and keeps the address that its user gave.
 //	E25 A machine uses no address at which another cluster answers. It follows a
@@ -83,6 +84,7 @@
 // proof.go, proof_handler.go and proof_client.go let in those who have the secret.
 // shared.go and shared_content.go keep the directory of a copy without state like its database.
 // founding.go decides whether an equal copy founds or joins; founding_newcomer.go, founding_peers.go and keyless.go do that.
+// knock.go finds a server that has founded a second cluster without a secret.
 // member_survey.go, member_routes.go, member_home.go and notice.go keep a machine with its cluster while servers change.
 // stamp.go does that for clients.
 // clone.go gives the clones of a machine their own keys.

@@ -168,6 +168,11 @@ func TestFounding_E22_saysWhatItWaitsFor(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", letters, got, want)
 		}
 	}
+	restarted := founding{self: statement{ID: "b", Name: "b"}, count: 3}
+	restarted.decide(roundOf("bcd"))
+	if restarted.decide(roundOf("bce")).found {
+		t.Error("a copy founds, although a peer has restarted between its rounds")
+	}
 	further := founding{self: statement{ID: "b", Name: "b"}, count: 3, isFurther: true}
 	if further.decide(roundOf("bcd")).waitFor == "" {
 		t.Error("a copy that was told of a cluster is about to found one")

@@ -91,6 +91,8 @@ type Service struct {
 	Secret secret.Set
 	// HasDatabase says that the store is not the built-in one, so the secret yields no keys.
 	HasDatabase bool
+	// Knocks gets those of other clusters, while it has room. It may be nil.
+	Knocks chan<- Knock
 
 	self    atomic.Pointer[Server]
 	ledger  atomic.Pointer[Ledger] // As it was a moment ago, so that a request without a token reads no file.
@@ -167,6 +169,8 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, port Port) {
 	switch route := r.Method + " " + r.URL.Path; {
 	case route == "POST "+pathProof: // Also during the start, so that no copy takes this one for absent or empty.
 		answer, err = prove(r, s.Secret, statement{Pin: s.State.Pin()})
+	case route == "POST "+pathKnock:
+		hear(r, s.State.Pin(), s.Knocks)
 	case s.self.Load() == nil:
 		err = errNotServing()
 	case route == "GET "+Path:

@@ -30,6 +30,8 @@ type Config struct {
 	Gateway string
 	// HasOnePort also serves the gateway and NATS at the registrar's HTTP port.
 	HasOnePort bool
+	// HasFreePort says that the caller has chosen that port by chance, as the port 0 does.
+	HasFreePort bool
 	// Join is the address of another server, whose cluster this one joins with Token at its first start.
 	Join, Token string
 	// Secret makes the server one of equal copies, which need neither Join nor Token. It may be empty.

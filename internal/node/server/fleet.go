@@ -97,11 +97,14 @@ func (s *Server) peerSeeds() []string {
 	return []string{net.JoinHostPort(s.cfg.Fleet.Peers, strconv.Itoa(portOf(s.cfg.Registrar.Gossip)))}
 }
 
-// keepFleet starts the goroutines that follow changes of --keys-from and --peers, until ctx is done. s.wg waits for
+// keepFleet starts the goroutines that follow changes of --keys-from and --peers, and knock at the others, until ctx is done. s.wg waits for
 // them.
 func (s *Server) keepFleet(ctx context.Context) {
 	if s.cfg.Fleet.KeysFrom != "" {
 		s.wg.Go(func() { s.service.KeepSeed(ctx, s.cfg.Fleet.KeysFrom) })
+	}
+	if s.cfg.Fleet.KeysFrom == "" && s.cfg.Registrar.Database == nil { // Either tells a server which cluster it is of.
+		s.wg.Go(func() { s.service.KeepKnocking(ctx) })
 	}
 	if s.cfg.foundsTogether() {
 		s.meetPeers(ctx)

@@ -3,6 +3,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
 	"github.com/tandem-actors/tandem/internal/link/tunnel"
@@ -34,6 +36,7 @@ type Server struct {
 	stateless *stateless
 	// With one port, the registrar's HTTP server passes requests on to these, once their parts have started.
 	sharedGateway, sharedNATS, sharedNode web.Pending
+	door                                  doorway
 	standby                               web.Standby
 
 	joinTimeout time.Duration // how long a copy waits for its keys; zero for no limit
@@ -54,6 +57,8 @@ func Open(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s.service.Front = cfg.Fleet.Front
+	s.door.knocks = make(chan enroll.Knock, lease.MaxVoters)
+	s.service.Knocks = s.door.knocks
 	s.cfg.Registrar.Fitness = new(fitness.State)
 	s.mount()
 	return s, nil
@@ -126,13 +131,8 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	defer endStart()
 	ready := cfg.Ready
 	cfg.Ready = func(n runner.ReadyNode) error {
-		if err := s.announce(serving, n.GatewayURL()); err != nil {
+		if err := s.becomeReady(ctx, serving, n); err != nil {
 			return err
-		}
-		if s.cfg.Await != nil {
-			if err := s.cfg.Await(ctx, n); err != nil {
-				return err
-			}
 		}
 		endStart()
 		if ready == nil {
@@ -140,6 +140,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 		}
 		return ready(n)
 	}
+	cfg.ShouldDrain = s.door.unlessRefused(cfg.ShouldDrain)
 	n, err := runner.Prepare(ctx, s.withLease(cfg))
 	if err != nil {
 		return err
@@ -168,7 +169,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	release := cfg.Systemd.Hold(serving, n.Logger()) // The registrar may stay for nodes that stop.
 	s.wg.Wait()
 	release()
-	if refusal != nil {
+	if refusal = cmp.Or(refusal, s.door.refused()); refusal != nil {
 		return refusal
 	}
 	if errors.As(s.failure, new(*daemon.ListenError)) {
@@ -178,6 +179,20 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 		return s.failure
 	}
 	return errors.Join(err, s.failure)
+}
+
+// becomeReady announces the server, whose upkeep then runs until serving is done, and waits for [Config.Await].
+func (s *Server) becomeReady(ctx, serving context.Context, n runner.ReadyNode) error {
+	if err := s.door.open(ctx); err != nil {
+		return err
+	}
+	if err := s.announce(serving, n.GatewayURL()); err != nil {
+		return err
+	}
+	if s.cfg.Await == nil {
+		return nil
+	}
+	return s.cfg.Await(ctx, n)
 }
 
 // startRegistrar runs the registrar and the upkeep of its certificates until ctx is done. The result is closed when the
@@ -190,6 +205,9 @@ func (s *Server) startRegistrar(ctx context.Context, stopNode context.CancelCaus
 		close(isReady)
 		return nil
 	}
+	s.door.listening = time.Now() // The registrar opens its port first.
+	cfg.Opened = func(hasWork func() bool) { s.door.hasWork = hasWork }
+	s.wg.Go(func() { s.answerKnocks(ctx, stopNode) })
 	s.wg.Go(func() { s.service.KeepCertificate(ctx, cfg.Advertise) })
 	s.wg.Go(func() { s.watchCertificate(ctx) })
 	s.wg.Go(func() {

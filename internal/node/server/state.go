@@ -61,6 +61,9 @@ func (s *Server) prepare(ctx context.Context, log *slog.Logger) error {
 	if s.stateless != nil {
 		return nil
 	}
+	if err := s.awaitQuiet(ctx); err != nil {
+		return err
+	}
 	if err := s.checkPeers(ctx); err != nil {
 		return err
 	}
@@ -100,7 +103,7 @@ func (s *Server) openState(ctx context.Context) (*enroll.State, error) {
 	case s.cfg.foundsTogether():
 		return s.foundOrJoin(ctx)
 	case s.cfg.Join == "" && s.cfg.Token == "":
-		return enroll.Create(s.cfg.StateDir, nil)
+		return s.foundAlone()
 	case s.cfg.Join == "" || s.cfg.Token == "":
 		const hint = "on a server, this prints the command for this machine: tandem token server"
 		return nil, usererr.Errorf(usererr.Usage, hint, "a further server needs both --join and a token")

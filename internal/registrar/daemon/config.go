@@ -112,6 +112,8 @@ type Config struct {
 	Ready func(Ready) error
 	// Started is called before Ready. It may be nil.
 	Started func(Votes)
+	// Opened is called before Ready. hasWork reports whether the store may have a run or a schedule. It may be nil.
+	Opened func(hasWork func() bool)
 	// TraceURL is the URL of a trace, with {trace_id} in place of its id. If empty, there are no
 	// links to traces.
 	TraceURL string

@@ -67,6 +67,9 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	if err := r.joinCopies(ctx); err != nil {
 		return err
 	}
+	if cfg.Opened != nil {
+		cfg.Opened(r.history.HasWork)
+	}
 	if cfg.Started != nil {
 		cfg.Started(r.votes())
 	}

@@ -49,6 +49,12 @@ func (h *History) HasUnbegun() bool {
 	return ok && files.HasUnbegun()
 }
 
+// HasWork reports whether the store may have a run in any state, or a schedule.
+func (h *History) HasWork() bool {
+	files, ok := h.entries.(*replica.Store)
+	return !ok || files.HasWork()
+}
+
 // takers returns whether each node that answers takes runs from the queue. Nodes that never answered, or missed the
 // last request, are left out.
 func (h *History) takers() map[identity.NodeID]bool {

@@ -211,3 +211,6 @@ func (s *Store) Limit() int64 { return s.file.Limit() }
 
 // HasUnbegun reports whether the local file may have a queued run that did not start yet.
 func (s *Store) HasUnbegun() bool { return s.file.HasUnbegun() }
+
+// HasWork reports whether the local file may have a run in any state, or a schedule.
+func (s *Store) HasWork() bool { return s.file.HasWork(s.life) }

@@ -160,6 +160,13 @@ func (s *Store) HasUnbegun() bool {
 	return s.mayHave(journal.RunQueued, (*Entry).IsUnbegun)
 }
 
+// HasWork reports whether the file may have a run in any state, or a schedule.
+func (s *Store) HasWork(ctx context.Context) bool {
+	hasSchedule := false
+	err := s.Unsettled(ctx, s.File(), func(e *Entry) { hasSchedule = hasSchedule || e.Note != nil && e.Note.Kind == NoteSchedule })
+	return err != nil || hasSchedule || s.mayHave("", func(e *Entry) bool { return e.Record != nil })
+}
+
 // mayHave reports whether the file, or the unapplied part of its Raft log, may have a run for which matches returns
 // true. states narrows the search of the file, unless it is empty. If the file cannot be searched, the result is true.
 func (s *Store) mayHave(states string, matches func(*Entry) bool) bool {
