@@ -164,6 +164,9 @@ func (h *history) startOn(m *historyMachine, binary string, args []string) *prog
 // command returns a command that takes m for a computer of its own.
 func (m *historyMachine) command(binary string, args ...string) *exec.Cmd {
 	wrapper := []string{"netns", "exec", m.ns(), "unshare", "--uts", "sh", "-ec", ownMachine, "sh", m.name, filepath.Join(bin, binary)}
+	if m.spare != nil {
+		wrapper = slices.Insert(wrapper, 3, withOwnMemory...)
+	}
 	return exec.Command("ip", append(wrapper, args...)...)
 }
 

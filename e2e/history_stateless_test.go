@@ -21,6 +21,9 @@ const (
 	statelessSecret = "7c1e5b09d4a3f86e2b90c7d15a48e3f6"
 )
 
+// withOwnMemory runs a command below "ip netns exec" with an empty /dev/shm, so that a copy finds nothing of earlier ones.
+var withOwnMemory = []string{"sh", "-ec", `mount -t tmpfs tmpfs /dev/shm; exec "$@"`, "sh"}
+
 // farEnds has the roles that a copy cannot reach, by the kind of its fault.
 var farEnds = map[string]string{"apart": "r", "no-db": "d"}
 

@@ -197,7 +197,7 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 		cmd = exec.Command(s.python, "shop.py")
 	}
 	if s.isStateless() {
-		cmd = exec.Command("ip", append([]string{"netns", "exec", cmp.Or(p.host, s.front).ns()}, cmd.Args...)...)
+		cmd = exec.Command("ip", slices.Concat([]string{"netns", "exec", cmp.Or(p.host, s.front).ns()}, withOwnMemory, cmd.Args)...)
 	}
 	source, err := filepath.Abs("../clients/python/src")
 	s.check(err)
