@@ -45,6 +45,9 @@ type Config struct {
 	// Fork is the id that the store takes if it turns out to be a copy. It is zero if the copy has replaced its
 	// original, which then cannot run beside it (Q23).
 	Fork identity.UUID
+	// StoresLeases lets the wait for an overdue lease outlast a term. All dispatchers of the store must have it, because
+	// another would renew such a lease and leave it stored. So release 0.6 must not be able to use the store.
+	StoresLeases bool
 
 	started time.Time            // When Start was called.
 	traces  trace.TracerProvider // If nil, it is the global one.

@@ -151,6 +151,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	if s.timeline.isEmpty() && s.hasWork() {
 		s.timeline.begin(identity.UUID{}, 0, queue.Hold{})
 	}
+	s.losses.saveOverdue(isMaintenanceDue)
 	if err := s.round.commit(ctx, needsProof); err != nil {
 		return err
 	}

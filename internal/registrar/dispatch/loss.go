@@ -24,21 +24,35 @@ const (
 	maxCheckpointed = 4096
 	// Limit (failures): Runs of silent nodes that become `lost` in one second: {}. The others follow.
 	maxLostAtOnce = 2048
+	// saveOverdueEvery is how often a checkpoint is stored while a lease is overdue.
+	saveOverdueEvery = 5 * time.Second
 )
 
 // A lossMonitor connects the failure detector with the store. It tells the detector about runs and renewals of leases,
 // stores its checkpoints for the next leader, and describes the runs of silent nodes.
 type lossMonitor struct {
+	cfg      *Config
 	round    *round
 	order    *order.Machine
 	detector *detector.Machine
 	assigned *assignmentTable
+	timeline *timeline
 
 	checkpoints []*store.Note // There are several only after stores were merged.
+	savedAt     time.Time
 }
 
-func newLossMonitor(rd *round, o *order.Machine, d *detector.Machine, assigned *assignmentTable) *lossMonitor {
-	return &lossMonitor{round: rd, order: o, detector: d, assigned: assigned}
+// A checkpoint is the data of its note.
+type checkpoint struct {
+	detector.Checkpoint
+	// Overdue counts only in that Epoch of the timeline. After a hold, the store may lack a renewal. An empty
+	// timeline shows no holds.
+	Overdue map[identity.UUID]time.Duration `cbor:"16,keyasint,omitempty"`
+	Epoch   int64                           `cbor:"17,keyasint,omitempty"`
+}
+
+func newLossMonitor(cfg *Config, rd *round, o *order.Machine, d *detector.Machine, assigned *assignmentTable, tl *timeline) *lossMonitor {
+	return &lossMonitor{cfg: cfg, round: rd, order: o, detector: d, assigned: assigned, timeline: tl}
 }
 
 // watch gives the failure detector the limits of the unfinished run r, as just read from the store: how long its node
@@ -210,9 +224,21 @@ func (lm *lossMonitor) adopt(n *store.Note) { lm.checkpoints = append(lm.checkpo
 func (lm *lossMonitor) loadCheckpoint() {
 	// A store that was merged from several can have a checkpoint from each. Use the newest.
 	slices.SortFunc(lm.checkpoints, func(a, b *store.Note) int { return b.Changed.Compare(a.Changed) })
-	var p detector.Checkpoint
-	if len(lm.checkpoints) > 0 && queue.Unmarshal(lm.checkpoints[0].Data, &p) == nil {
-		lm.detector.Resume(p)
+	var p checkpoint
+	if len(lm.checkpoints) == 0 || queue.Unmarshal(lm.checkpoints[0].Data, &p) != nil {
+		return
+	}
+	lm.detector.Resume(p.Checkpoint)
+	if lm.cfg.StoresLeases && !lm.timeline.isEmpty() && p.Epoch == lm.timeline.latest().Epoch {
+		lm.detector.ResumeOverdue(p.Overdue)
+	}
+}
+
+// saveOverdue keeps the stored leases true, and recent. It must be the last step of a round that concerns the detector.
+func (lm *lossMonitor) saveOverdue(isMaintenanceDue bool) {
+	isOld := lm.cfg.StoresLeases && isMaintenanceDue && lm.round.now.Sub(lm.savedAt) >= saveOverdueEvery
+	if lm.detector.IsStale() || isOld && lm.detector.HasOverdue() {
+		lm.saveCheckpoint()
 	}
 }
 
@@ -221,16 +247,20 @@ func (lm *lossMonitor) loadCheckpoint() {
 // others. If there is nothing to record, it deletes them all.
 func (lm *lossMonitor) saveCheckpoint() {
 	obsolete := lm.checkpoints
-	lm.checkpoints = nil
+	lm.checkpoints, lm.savedAt = nil, lm.round.now
 	// The checkpoint omits times below expireEvery, the interval at which it is saved. It names at most maxCheckpointed
 	// runs and as many nodes; the next leader counts from zero for the others.
-	if checkpoint := lm.detector.Checkpoint(expireEvery, maxCheckpointed); len(checkpoint.Worked)+len(checkpoint.Silent) > 0 {
+	p := checkpoint{Checkpoint: lm.detector.Checkpoint(expireEvery, maxCheckpointed)}
+	if lm.cfg.StoresLeases {
+		p.Overdue, p.Epoch = lm.detector.StoreOverdue(maxCheckpointed), lm.timeline.latest().Epoch
+	}
+	if len(p.Worked)+len(p.Silent)+len(p.Overdue) > 0 {
 		var old *store.Note
 		if len(obsolete) > 0 {
 			old, obsolete = obsolete[0], obsolete[1:]
 		}
 		// adopt puts the stored checkpoint into lm.checkpoints, so that the next save overwrites it.
-		lm.adopt(lm.round.writeNote(old, store.NoteCheckpoint, queue.Marshal(checkpoint)))
+		lm.adopt(lm.round.writeNote(old, store.NoteCheckpoint, queue.Marshal(p)))
 	}
 	for _, n := range obsolete {
 		lm.round.deleteNote(n)

@@ -83,7 +83,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.readers = newReaderTable(cfg, s.round)
 	s.alarms = newAlarmTable(s.round)
 	s.assigned = newAssignmentTable(s.round)
-	s.losses = newLossMonitor(s.round, s.order, s.detector, s.assigned)
+	s.losses = newLossMonitor(cfg, s.round, s.order, s.detector, s.assigned, s.timeline)
 	s.retries = newRetryTable(s.round, s.assigned)
 	s.markers = newMarkerTable(s.round, s.ancestry, s.assigned)
 	s.trees = newTreeTable(s.round, s.ancestry, s.markers, cfg.Logger)

@@ -38,6 +38,8 @@ type Config struct {
 	QueueFor []string
 	Versions func() map[string]string
 	Fork     identity.UUID
+	// StoresLeases is that of [dispatch.Config], too.
+	StoresLeases bool
 	// IsServer reports whether a node is that of a server, and so may read all runs. It is nil if all nodes may.
 	IsServer func(identity.NodeID) bool
 	// IsTemporary says that the directory of Store does not outlast the machine.

@@ -10,7 +10,7 @@
 // The name of each rule's test has its number.
 //
 //	V1  A run with a lease is lost when that and a margin have passed without a
-//	    renewal. A new term counts anew.
+//	    renewal. A new term counts anew, except by V7.
 //	V2  A run with an enforced timeout is lost when that and a margin have passed
 //	    since its latest possible begin, and its node has been silent for Margin.
 //	V3  So the work is dead before such a loss, if the speeds of all clocks
@@ -19,6 +19,8 @@
 //	V5  Time in which the dispatcher has stood still does not count.
 //	V6  A new term goes on with the timeouts and silences of an earlier one. The time
 //	    of one attempt never counts for another.
+//	V7  A new term may go on with the overdue leases that an earlier one has stored. The
+//	    commit that renews such a lease, or ends its attempt, takes it out of the store.
 package detector
 
 import (
@@ -69,6 +71,9 @@ type Machine struct {
 	runs    map[identity.UUID]*watched
 	silent  map[identity.UUID]time.Duration // Since when each node is.
 	earlier map[identity.UUID]time.Duration // How long nodes were silent before this term. Nil after SetSilent.
+
+	stored  map[identity.UUID]time.Duration // The overdue leases, as the store has them.
+	isStale bool                            // One of these may have begun anew.
 }
 
 // A watched is a run with the latest moments from which its node may count.
@@ -94,17 +99,22 @@ func (m *Machine) Advance(now time.Time) {
 func (m *Machine) Watch(r Run) {
 	if w := m.runs[r.ID]; w == nil || w.Run != r {
 		m.runs[r.ID] = &watched{Run: r, renewed: m.now, begun: m.now + r.BeginsWithin}
+		m.touch(r.ID)
 	}
 }
 
 // Forget removes a run that has ended or waits again.
-func (m *Machine) Forget(run identity.UUID) { delete(m.runs, run) }
+func (m *Machine) Forget(run identity.UUID) {
+	delete(m.runs, run)
+	m.touch(run)
+}
 
 // Renew restarts the lease of run, if node has it. The lease is how long a run may go without word from its node before
 // it is lost. An unknown run needs no renewal, because its lease starts when it is first watched. A renewal also
 // extends the time in which an unstarted run may start, and as a sign of life restarts the time for which the node
 // counts as silent.
 func (m *Machine) Renew(node, run identity.UUID) {
+	m.touch(run)
 	w := m.runs[run]
 	if w == nil || w.Node != node {
 		return
@@ -183,7 +193,7 @@ func (m *Machine) Due() iter.Seq2[identity.UUID, Cause] {
 	}
 }
 
-// A Checkpoint is the time that has surely passed. It has no leases, because their renewals are not stored.
+// A Checkpoint is the time that has surely passed. It has no leases; see [Machine.StoreOverdue].
 type Checkpoint struct {
 	Worked map[identity.UUID]time.Duration `cbor:"1,keyasint,omitempty"` // Since the begin of each run with a timeout.
 	Silent map[identity.UUID]time.Duration `cbor:"2,keyasint,omitempty"` // For each node.
