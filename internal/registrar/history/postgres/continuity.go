@@ -103,9 +103,10 @@ func (l location) witness(id identity.UUID) string { return id.String() + "@" + 
 // sum.stamp that of the database. After a change of the server, each registrar compares the two, and signs in
 // sum.witnesses. mustWait says that one of awaited, the registrars still worth waiting for, has yet to sign. After a
 // failover, the last leader (sum.holder) and the registrars from before it (known) must all have signed, because they
-// may have seen later commits.
+// may have seen later commits. A leader that has stopped before (sum.wasAtRest) need not.
 func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (holdReason string, mustWait bool) {
 	hasNotSigned := func(id identity.UUID) bool { return !slices.Contains(sum.witnesses, sum.witness(id)) }
+	lacksLeader := hasNotSigned(sum.holder) && !sum.wasAtRest
 	// accepted is where the tables were last used, and is empty for new ones. The origin changes when a dump is
 	// restored, the server with each restart, and the timeline with a failover.
 	switch was := sum.accepted; {
@@ -120,7 +121,7 @@ func (sum *summary) judge(seen int64, awaited, known []identity.UUID) (holdReaso
 		return "", false
 	case slices.ContainsFunc(awaited, hasNotSigned):
 		return "", true
-	case was.timeline != sum.timeline && (hasNotSigned(sum.holder) || slices.ContainsFunc(known, hasNotSigned)):
+	case was.timeline != sum.timeline && (lacksLeader || slices.ContainsFunc(known, hasNotSigned)):
 		return "it has failed over or was recovered, and a registrar that knew its last commits has not confirmed them", false
 	}
 	return "", false
@@ -156,6 +157,12 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 		awaited = append(awaited, others...)
 		if s.cfg.IsStateless && sum.accepted.timeline != sum.timeline { // A new copy learns of the others only after this.
 			awaited = append(awaited, sum.holder)
+		}
+	}
+	// A copy that has seen a commit knows that the cluster was not at rest.
+	if s.cfg.IsStateless && seen == 0 && sum.accepted.timeline != sum.timeline {
+		if sum.wasAtRest, err = s.failedOverAtRest(ctx, sum.server); err != nil {
+			return false, err
 		}
 	}
 	// holdReason says why commits may be lost, if so. mustWait says that one of awaited has yet to confirm.
@@ -195,6 +202,29 @@ func (s *Store) settle(ctx context.Context, sum *summary, seen int64, others []i
 	return false, err
 }
 
+// failedOverAtRest reports whether server is a promoted standby that has the orderly stop of all stateless copies. No
+// copy is left to confirm such a failover. It can only have lost a whole later period in which copies ran.
+//
+// A restored backup may lack such a period, so the server must have streamed from its primary, and replayed all of that.
+// Until it has received something, its position is null, or the start of a WAL file.
+func (s *Store) failedOverAtRest(ctx context.Context, server string) (wasAtRest bool, err error) {
+	const sql = `
+		SELECT renewed = '-infinity' AND NOT EXISTS (TABLE tandem_copies)
+			AND coalesce((received - '0/0') % 1048576 > 0 AND received <= pg_last_wal_replay_lsn(), false)
+		FROM tandem_term, pg_last_wal_receive_lsn() received WHERE ` + thisServer + ` = $1`
+	err = s.background.Query(ctx, sql, server).Scan(&wasAtRest)
+	if isUnavailable(err) {
+		return false, nil
+	}
+	return wasAtRest, err
+}
+
+// isUnavailable reports whether err says that the server forbids a function, or cannot run it.
+func isUnavailable(err error) bool {
+	code := codeOf(err)
+	return code == codeNoPrivilege || code == codeUnsupported || code == codeWrongState
+}
+
 // locate sets the origin and the timeline of l, and fails if another server than l.server answers. The origin
 // identifies the tables: a physical replica has the same, and a restored dump has another. The timeline changes with a
 // failover or a point-in-time recovery.
@@ -203,7 +233,7 @@ func (l *location) locate(ctx context.Context, db executor) error {
 	// read evaluates the SQL expression value, or otherwise if the server forbids or cannot run that.
 	read := func(to *string, value, otherwise string) error {
 		err := db.Query(ctx, `SELECT `+value+from, l.server).Scan(to)
-		if code := codeOf(err); code == codeNoPrivilege || code == codeUnsupported || code == codeWrongState {
+		if isUnavailable(err) {
 			return db.Query(ctx, `SELECT `+otherwise+from, l.server).Scan(to)
 		}
 		return err

@@ -3,6 +3,7 @@ package postgres
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
@@ -163,6 +164,53 @@ func TestLongStore_P8_goesOnAtASynchronousReplicaButNotBack(t *testing.T) {
 	replica.Crash()
 	primary.Restart(t)
 	wantOpen(t, first, 1, 1)
+}
+
+func TestLongStore_P8_goesOnAfterAFailoverWhileNoCopyRuns(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	for kind, held := range map[string]int{"failover": 0, "recovery": 1, "old standby": 1, "crashed copy": 1, "open term": 1} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			primary := pgtest.Start(t, "")
+			url := primary.URL(t)
+			t.Run("before", func(t *testing.T) { commitOnce(t, open(t, url, Config{IsStateless: true}), waiting()) })
+			pgtest.Exec(t, url, endLeaderTerm) // The store gives that up if the machine is slow.
+			var next *pgtest.Server
+			switch kind {
+			case "recovery":
+				next = primary.RecoveryPoint(t)
+			case "old standby": // It has never reached its primary.
+				next = primary.Replica(t)
+				next.Stop()
+			case "crashed copy":
+				pgtest.Exec(t, url, `INSERT INTO tandem_copies VALUES ('a', '{}', '', now())`)
+			case "open term":
+				pgtest.Exec(t, url, `UPDATE tandem_term SET renewed = now()`)
+			}
+			if next == nil {
+				next = primary.Replica(t)
+				testkit.Eventually(t, "it streams", func() bool {
+					return primary.Admin(t, `SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'`) == "1"
+				})
+				primary.Stop()
+			} else {
+				primary.Stop()
+				next.Restart(t)
+			}
+			if kind != "recovery" {
+				next.Promote(t)
+			}
+			s := start(t, strings.Replace(url, primary.Addr, next.Addr, 1), Config{IsStateless: true})
+			testkit.Retry(t, func() error { // This skips the wait for the last leader.
+				s.seen.mu.Lock()
+				s.seen.since = time.Time{}
+				s.seen.mu.Unlock()
+				return s.checkUsable(t.Context())
+			})
+			wantOpen(t, s, 1, held)
+		})
+	}
 }
 
 func TestLongStore_P8_worksWithoutTheRightToReadTheTimeline(t *testing.T) {

@@ -65,6 +65,7 @@ type summary struct {
 	witnesses  []string
 	stamp      int64
 	lacksFiles bool // It has a queue from a minority of the registrars.
+	wasAtRest  bool // See [Store.failedOverAtRest].
 
 	oldest          time.Time
 	isTrimmed       bool
