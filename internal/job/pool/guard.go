@@ -198,5 +198,21 @@ func (j *job) deadline() (_ time.Time, ok bool) {
 	return time.Now().Add(j.guard.expiry.Timeout.Sub(process.Now())), true
 }
 
+// cancelTime returns when j is canceled, for its deadline or for a lease that is not extended any more.
+func (j *job) cancelTime() (_ time.Time, ok bool) {
+	deadline, ok := j.deadline()
+	if j.guard == nil {
+		return deadline, ok
+	}
+	j.guard.mu.Lock()
+	defer j.guard.mu.Unlock()
+	at, why := j.guard.expiry.cancelAt()
+	due := time.Now().Add(at.Sub(process.Now()))
+	if why == nil || ok && deadline.Before(due) {
+		return deadline, ok
+	}
+	return due, true
+}
+
 // isExpiry reports whether err is that of a job whose time is over.
 func isExpiry(err error) bool { return errors.Is(err, ErrLeaseEnded) || errors.Is(err, ErrTimedOut) }

@@ -77,6 +77,35 @@ func TestGuard_D1_lateJobNeverBegins(t *testing.T) {
 	}
 }
 
+func TestGuard_leftoversDoNotOutlastALease(t *testing.T) {
+	t.Parallel()
+	s := open(t, scriptPools()["program"])
+	testkit.WithSlack(t, func(time.Duration) error {
+		dir := t.TempDir()
+		ctx, g := s.guard(Deadlines{Lease: process.Now().Add(time.Hour), LostAfter: time.Hour})
+		g.timer.Stop() // The cancel is about to come, but never does.
+		ended := make(chan error, 1)
+		go func() {
+			ended <- s.runScript(ctx, "cd "+dir+"; touch begun; until [ -e end ]; do sleep 0.02; done; (sleep 0.7; touch late) &")
+		}()
+		exists := func(name string) bool {
+			_, err := os.Stat(filepath.Join(dir, name))
+			return err == nil
+		}
+		s.await("the begin", func() bool { return exists("begun") })
+		g.mu.Lock()
+		g.expiry.Lease = process.Now()
+		g.mu.Unlock()
+		if err := errors.Join(os.WriteFile(filepath.Join(dir, "end"), nil, 0o600), <-ended); err != nil {
+			return err
+		}
+		if exists("late") {
+			return errors.New("the result has waited for a leftover, although the lease was about to end")
+		}
+		return nil
+	})
+}
+
 // lingerJob runs until its ctx is done.
 const lingerJob = cluster.Func[any, any]("linger")
 

@@ -256,8 +256,8 @@ func hasSucceeded(exit process.Exit) bool {
 const resultMargin = 100 * time.Millisecond
 
 // awaitProgram waits until the program of j and all its processes are gone, and stops them when ctx is done. Processes
-// that outlive the program are killed shortly before the job's deadline, so that the result is not late. They are
-// reported as left behind only if the program ended by itself.
+// that outlive the program are killed shortly before the job's deadline or the end of its lease, so that the result is
+// not late. They are reported as left behind only if the program ended by itself.
 func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process.Exit {
 	select {
 	case <-ctx.Done():
@@ -272,7 +272,7 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process
 		process.Widen(s.Errs)
 	}
 	var due <-chan time.Time
-	if deadline, ok := j.deadline(); ok {
+	if deadline, ok := j.cancelTime(); ok {
 		due = time.After(time.Until(deadline) - resultMargin)
 	}
 	select {
