@@ -38,7 +38,7 @@
 //	    its latest edit. A new cluster allows all but logins, and an upgrade changes nothing.
 //	E19 A name that a token has had counts as a login's for good, on all servers.
 //	E20 The secret stands for a token. The server proves it first, together with its
-//	    pin. What the client then shows is of no use at another cluster.
+//	    pin. What the client then shows is of no use at another cluster, or later.
 //	E21 A copy without state confirms a change only once its database has it, and gives
 //	    back what the database has lost.
 //	E22 A copy without keys joins any peer that has them. It founds a cluster only

@@ -52,9 +52,11 @@ func Explain(err error, kind Kind) error {
 	case errors.Is(err, ErrNoEnrolling):
 		return usererr.Errorf(usererr.Failed, hintOld, "%w", err)
 	case errors.Is(err, ErrSkew):
-		return usererr.Errorf(usererr.Failed, "set the clock that is wrong, for example with: timedatectl set-ntp true", "%w", err)
+		return usererr.Errorf(usererr.Failed, hintClock, "%w", err)
 	case errors.Is(err, ErrUnreachable):
 		return usererr.Errorf(usererr.Unreachable, hintPort, "%w", err)
 	}
 	return err
 }
+
+const hintClock = "set the clock that is wrong, for example with: timedatectl set-ntp true"

@@ -7,11 +7,14 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
+	"unicode"
 )
 
 func FuzzRequest_yieldsNothingWithoutAToken(f *testing.F) {
-	s := &Service{State: must(Create(f.TempDir(), nil)), Log: slog.New(slog.DiscardHandler)}
+	s := &Service{State: must(Create(f.TempDir(), nil)), Log: slog.New(slog.DiscardHandler), Secret: newSecret()}
 	if err := s.Announce(Server{Name: "a", Host: "127.0.0.1", API: 1, NATS: 2}); err != nil {
 		f.Fatal(err)
 	}
@@ -19,7 +22,7 @@ func FuzzRequest_yieldsNothingWithoutAToken(f *testing.F) {
 		f.Add(encodeJSON(request{Kind: kind, Host: "a.example"}), "guess")
 	}
 	f.Fuzz(func(t *testing.T, data []byte, token string) {
-		for _, path := range []string{pathEnroll, pathLedger} {
+		for _, path := range []string{pathEnroll, pathLedger, pathSecret} {
 			r := httptest.NewRequest(http.MethodPost, path, bytes.NewReader(data))
 			r.Header.Set("Authorization", "Bearer "+token)
 			w := httptest.NewRecorder()
@@ -59,6 +62,48 @@ func FuzzParseAddress_isStable(f *testing.F) {
 		}
 		if got, err := ParseAddress(want); err != nil || got != want {
 			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
+		}
+	})
+}
+
+func FuzzParsePeers_isStable(f *testing.F) {
+	for _, text := range []string{"a.example", "a:1,b:2 c", "https://a.example,[::1]:7"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		entries, _ := ParsePeers(text, DefaultPort)
+		for _, want := range entries {
+			if got, err := ParsePeers(want.At(want.API), 1); err != nil || len(got) != 1 || got[0] != want {
+				t.Errorf("%q: got %+v, %v; want %+v", text, got, err, want)
+			}
+		}
+	})
+}
+
+func FuzzKnock_isSafeToPrint(f *testing.F) {
+	for _, text := range []string{"a", "a\x1b[2J", "a/b\nc"} {
+		f.Add(string(encodeJSON(Knock{Pin: Pin(strings.Repeat("P", 26)), From: text, Name: text})))
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		r := httptest.NewRequest(http.MethodPost, pathKnock, nil)
+		r.Header.Set(headerKnock, text)
+		if k, ok := knockIn(r, ""); ok && strings.ContainsFunc(k.From+k.Name+string(k.Pin), unicode.IsControl) {
+			t.Errorf("%+q passes", []string{k.From, k.Name, string(k.Pin)})
+		}
+	})
+}
+
+func FuzzContent_survivesAMerge(f *testing.F) {
+	f.Add(must(must(Create(f.TempDir(), nil)).Content()))
+	f.Add([]byte(`{"ledger":{"version":1}}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		c, err := parseContent(data)
+		if err != nil {
+			return
+		}
+		next := c.with(&c, c.Files, time.Now())
+		if _, err := parseContent(next.encode()); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/trust/secret"
@@ -80,19 +81,20 @@ func (c challenge) check(set secret.Set, p proof) (st statement, err error) {
 	return st, ErrWrongSecret
 }
 
-// passwordFor returns what a holder of set shows to the servers with pin, in place of a token of that kind. It is of no
-// use with another pin or kind. So the proxy that carries a login cannot ask for the keys.
-func passwordFor(set secret.Set, pin Pin, kind Kind) string {
+// passwordFor returns what a holder of set shows to the servers with pin, in place of a token. It is of no use with
+// another pin, kind or time. So the proxy that carries a login cannot ask for the keys, nor log in again later.
+func passwordFor(set secret.Set, pin Pin, asked secretRequest) string {
 	var all []string
 	for _, s := range set {
-		all = append(all, base64.RawURLEncoding.EncodeToString(mac(s, purposeClient, string(pin), string(kind))))
+		sum := mac(s, purposeClient, string(pin), string(asked.Kind), strconv.FormatInt(asked.Time.Unix(), 10))
+		all = append(all, base64.RawURLEncoding.EncodeToString(sum))
 	}
 	return strings.Join(all, ".")
 }
 
 // sharesSecret reports whether the sender of password has one of the secrets in set.
-func sharesSecret(password string, set secret.Set, pin Pin, kind Kind) bool {
-	for want := range strings.SplitSeq(passwordFor(set, pin, kind), ".") {
+func sharesSecret(password string, set secret.Set, pin Pin, asked secretRequest) bool {
+	for want := range strings.SplitSeq(passwordFor(set, pin, asked), ".") {
 		for got := range strings.SplitSeq(password, ".") {
 			if want != "" && hmac.Equal([]byte(got), []byte(want)) {
 				return true

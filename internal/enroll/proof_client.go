@@ -45,8 +45,9 @@ func (c Client) askProof(ctx context.Context, set secret.Set) (statement, error)
 // showSecret proves set to the server of c, whose pin is known by now, and returns what that yields.
 func (c Client) showSecret(ctx context.Context, set secret.Set, asked secretRequest) (*Grant, error) {
 	asked.Host, _ = SplitAddress(c.Addr)
+	asked.Time = time.Now()
 	g := new(Grant)
-	chain, err := c.do(ctx, http.MethodPost, pathSecret, passwordFor(set, c.Pin, asked.Kind), asked, g)
+	chain, err := c.do(ctx, http.MethodPost, pathSecret, passwordFor(set, c.Pin, asked), asked, g)
 	if p, ok := errors.AsType[*webcore.Problem](err); ok && p.Code == codeSecret {
 		return nil, c.failure(ErrWrongSecret)
 	}
@@ -55,9 +56,6 @@ func (c Client) showSecret(ctx context.Context, set secret.Set, asked secretRequ
 	}
 	if err != nil {
 		return nil, err
-	}
-	if err := checkSkew(time.Now(), g.Time); err != nil {
-		return nil, c.failure(err)
 	}
 	return g, c.complete(&g.Info, chain)
 }

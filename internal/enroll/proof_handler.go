@@ -1,10 +1,12 @@
 package enroll
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
@@ -21,10 +23,17 @@ const (
 // codeSecret refuses a password that follows from no secret of the server.
 const codeSecret = "secret"
 
+// secretLoginTTL keeps the logins of scripts from filling the ledger, and ends those by a secret that was changed.
+//
+// Limit (cluster): Time for which a login by the secret is valid: {}. Then log in again.
+const secretLoginTTL = 30 * day
+
 // A secretRequest asks for a [Grant] without a token.
 type secretRequest struct {
 	Kind Kind   `json:"kind"`
 	Host string `json:"host"` // The name by which the client has reached the server.
+	// Time is that of the client. A password is valid only around it.
+	Time time.Time `json:"time"`
 	// Copy says where one that asks for the keys listens, and has the id of its statement.
 	Copy Server `json:"copy,omitzero"`
 }
@@ -47,8 +56,11 @@ func (s *Service) enrollBySecret(r *http.Request, port Port) (g *Grant, err erro
 	if err := decode(r, maxRequest, &asked); err != nil {
 		return nil, err
 	}
-	if !sharesSecret(bearer(r), s.Secret, s.State.Pin(), asked.Kind) {
+	if !sharesSecret(bearer(r), s.Secret, s.State.Pin(), asked) {
 		return nil, s.refuse(r, codeSecret, "the secret is not that of the server")
+	}
+	if err := checkSkew(asked.Time, time.Now()); err != nil {
+		return nil, webcore.Problemf(http.StatusConflict, "clock", "%v", err).WithHint(hintClock)
 	}
 	g = &Grant{Info: s.info(port)}
 	switch asked.Kind {
@@ -64,8 +76,9 @@ func (s *Service) enrollBySecret(r *http.Request, port Port) (g *Grant, err erro
 	if err != nil {
 		return nil, err
 	}
-	// Log: The holder of the secret at `peer` has logged in as admin, or has got the keys as a further copy.
-	s.Log.Info("secret accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)))
+	// Log: The holder of the secret at `peer` has logged in as admin, or has got the keys as the copy `name`.
+	s.Log.Info("secret accepted", slog.String("peer", r.RemoteAddr), slog.String("kind", string(asked.Kind)),
+		slog.String("name", cmp.Or(asked.Copy.Name, "admin")))
 	return g, nil
 }
 
@@ -98,7 +111,10 @@ func (s *Service) mintAdmin(ctx context.Context, host string) (string, error) {
 	if err := s.certify(host); err != nil {
 		return "", err
 	}
-	text, _, err := s.State.Mint(Token{Kind: Login, Owner: "admin", Scopes: []keys.Scope{keys.Admin}, MadeBy: "a holder of the secret"})
+	text, _, err := s.State.Mint(Token{
+		Kind: Login, Owner: "admin", Scopes: []keys.Scope{keys.Admin}, MadeBy: "a holder of the secret",
+		Expires: time.Now().UTC().Truncate(time.Second).Add(secretLoginTTL),
+	})
 	if err != nil {
 		return "", err
 	}

@@ -4,13 +4,13 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
@@ -60,6 +60,9 @@ func TestLogin_E20_worksBehindALoadBalancerWhileTheSecretChanges(t *testing.T) {
 					t.Errorf("%s refuses the new token", f.Name)
 				}
 			}
+			if l := must(a.State.Ledger()); l.find(g.Token).Expires.IsZero() {
+				t.Error("the ledger would keep the token for good")
+			}
 			if g.Authority != a.State.Authority() || g.NodeKey+g.RegistrarKey+g.AuthorityKey != "" {
 				t.Error("a login must get the authority, and no key")
 			}
@@ -102,11 +105,21 @@ func TestLogin_E20_showsNothingToAServerWithoutTheSecret(t *testing.T) {
 	}
 }
 
-func TestSecret_E20_aPasswordFitsOneClusterAndOneKind(t *testing.T) {
+func TestSecret_E20_aPasswordFitsOneClusterKindAndTime(t *testing.T) {
 	t.Parallel()
 	set := newSecret()
 	with, without := newServer(t, "a", nil), newServer(t, "b", nil)
 	with.Secret = set
+	login := secretRequest{Kind: Login, Time: time.Now()}
+	earlier := secretRequest{Kind: Login, Time: login.Time.Add(-2 * MaxSkew)}
+	show := func(at *fixture, asked secretRequest, password string) *httptest.ResponseRecorder {
+		asked.Host = "a"
+		r := httptest.NewRequest(http.MethodPost, pathSecret, strings.NewReader(string(encodeJSON(asked))))
+		r.Header.Set("Authorization", "Bearer "+password)
+		w := httptest.NewRecorder()
+		at.serve(w, r, PortAll)
+		return w
+	}
 	for name, tt := range map[string]struct {
 		at       *fixture
 		kind     Kind
@@ -114,17 +127,17 @@ func TestSecret_E20_aPasswordFitsOneClusterAndOneKind(t *testing.T) {
 	}{
 		"none":                    {with, Login, ""},
 		"none, without a secret":  {without, Login, ""},
-		"of another secret":       {with, Login, passwordFor(newSecret(), with.State.Pin(), Login)},
-		"of another cluster":      {with, Login, passwordFor(set, without.State.Pin(), Login)},
-		"of a login, for the key": {with, JoinServer, passwordFor(set, with.State.Pin(), Login)},
+		"of another secret":       {with, Login, passwordFor(newSecret(), with.State.Pin(), login)},
+		"of another cluster":      {with, Login, passwordFor(set, without.State.Pin(), login)},
+		"of a login, for the key": {with, JoinServer, passwordFor(set, with.State.Pin(), login)},
+		"of another time":         {with, Login, passwordFor(set, with.State.Pin(), earlier)},
 	} {
-		r := httptest.NewRequest(http.MethodPost, pathSecret, strings.NewReader(string(encodeJSON(secretRequest{Kind: tt.kind, Host: "a"}))))
-		r.Header.Set("Authorization", "Bearer "+tt.password)
-		w := httptest.NewRecorder()
-		tt.at.serve(w, r, PortAll)
-		if w.Code != http.StatusUnauthorized {
-			t.Errorf("%s: got %d %s", name, w.Code, must(io.ReadAll(w.Body)))
+		if w := show(tt.at, secretRequest{Kind: tt.kind, Time: login.Time}, tt.password); w.Code != http.StatusUnauthorized {
+			t.Errorf("%s: got %d %s", name, w.Code, w.Body)
 		}
+	}
+	if w := show(with, earlier, passwordFor(set, with.State.Pin(), earlier)); !strings.Contains(w.Body.String(), ErrSkew.Error()) {
+		t.Errorf("an old request gets %d %s", w.Code, w.Body)
 	}
 }
 

@@ -2,6 +2,7 @@ package enroll
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -29,6 +30,9 @@ type content struct {
 func parseContent(data []byte) (c content, err error) {
 	if err = json.Unmarshal(data, &c); err == nil {
 		err = c.Ledger.check()
+	}
+	if err == nil && len(c.Files) == 0 {
+		err = errors.New("there are no files")
 	}
 	if err != nil {
 		return c, fmt.Errorf("the keys in the database: %w", err)

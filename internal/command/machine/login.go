@@ -51,7 +51,8 @@ token login". Such a token also proves that the server is the right one. A proxy
 of the server needs a certificate that this machine trusts, and its URL may have a path.
 
 If the servers have a secret, that replaces the token. With $TANDEM_SECRET or --secret-file,
-you get a new token for "admin". The secret is neither sent nor saved.
+you get a new token for "admin", which is valid for 30 days. The secret is neither
+sent nor saved.
 
 If the servers of your current login have a new address, you need no token.
 

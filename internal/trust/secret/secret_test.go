@@ -55,3 +55,16 @@ func TestKey_dependsOnTheSecretAndThePurpose(t *testing.T) {
 		t.Errorf("fmt shows the secret: %s", shown)
 	}
 }
+
+func FuzzParse_takesNoShortSecret(f *testing.F) {
+	for _, text := range []string{"", ",", "hunter2", one, one + ", " + other} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		set, err := Parse(text)
+		isIgnored := err == nil && len(set) == 0 && strings.TrimSpace(text) != ""
+		if isIgnored || len(set) > min(maxSecrets, len(text)/minLength) {
+			t.Errorf("%q has %d secrets", text, len(set))
+		}
+	})
+}

@@ -2,6 +2,7 @@ package vault
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
@@ -176,4 +177,16 @@ func TestVault_leavesThatOfAnotherClusterAlone(t *testing.T) {
 	if _, content, err := Open(t.Context(), db, newSecret); string(content) != "other keys" {
 		t.Errorf("got %q, %v", content, err)
 	}
+}
+
+func FuzzSeals_openOnlyWithTheirSecret(f *testing.F) {
+	f.Add(must.Get(json.Marshal([]holding{newVault(nil, oldSecret, make([]byte, keySize)).own})))
+	f.Add([]byte(`[{"seals":["","AA=="]}]`))
+	otherKey := newSecret[0].Key("another data key")
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var all []holding
+		if json.Unmarshal(data, &all) == nil && (findDataKey(all, newSecret) != nil || isFor(all, otherKey)) {
+			t.Error("they open")
+		}
+	})
 }
