@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	nodeserver "github.com/tandem-actors/tandem/internal/node/server"
 )
 
 func TestJoin_hidesTheKeysOfANewMachineFromTheJobsOfRoot(t *testing.T) {
@@ -24,17 +26,23 @@ func TestJoin_hidesTheKeysOfANewMachineFromTheJobsOfRoot(t *testing.T) {
 	token := filepath.Join(t.TempDir(), "token")
 	succeed(t, os.WriteFile(token, []byte(printed[3]), 0o600))
 	state := filepath.Join(t.TempDir(), "state")
+	root, err := nodeserver.ScratchRoot()
+	succeed(t, err)
+	scratch, err := os.MkdirTemp(root, "test-") // As that of a copy without state on the same machine.
+	succeed(t, err)
+	defer os.RemoveAll(scratch)
+	succeed(t, os.WriteFile(scratch+"/copy", []byte("key"), 0o600))
 	// check starts the machine with a pool of that name, and expects that its jobs can read these files.
 	check := func(pool, readable string, before []string, flags ...string) *program {
 		t.Helper()
 		args := append(before, filepath.Join(b.dir, "td"), "join", printed[1], "--token-file", token, "--state-dir", state, "--pool", pool+"=sh -c")
 		machine := launch(t, b.env, exec.Command("env", append(args, flags...)...))
 		machine.prints(1, `"joined the cluster"`)
-		a.expect(0, `^`+readable+`end\n$`, "exec", pool, "--", `grep -sl . `+state+`/keys/node `+token+` | sed 's,.*/,,'; echo end`)
+		a.expect(0, `^`+readable+`end\n$`, "exec", pool, "--", `grep -sl . `+state+`/keys/node `+token+` `+scratch+`/copy | sed 's,.*/,,'; echo end`)
 		machine.stop(syscall.SIGTERM)
 		return machine
 	}
-	const both = `node\ntoken\n`
+	const both = `node\ntoken\ncopy\n`
 	check("new", "", nil)
 	check("out", both, []string{"TANDEM_HIDE_KEYS=false"})
 	check("unable", both, []string{"setpriv", "--bounding-set=-sys_admin"}).prints(1, `cannot hide the keys.*lacks CAP_SYS_ADMIN`)

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
+	"github.com/tandem-actors/tandem/internal/node/server"
 	"github.com/tandem-actors/tandem/internal/process"
 )
 
@@ -103,6 +104,10 @@ func (f *hideFlag) otherSecrets(own string) []string {
 		if dir, err := (&stateFlag{role: role}).path(); err == nil && (os.Geteuid() == 0 || !isOfUnit(own)) {
 			paths = append(paths, dir)
 		}
+	}
+	if os.Geteuid() == 0 || !isOfUnit(own) { // The units have different users.
+		root, _ := server.ScratchRoot() // Without one, no copy of this user has keys here.
+		paths = append(paths, root)
 	}
 	given := cmp.Or(f.tokens.file, os.Getenv(f.tokens.variable+"_FILE"))
 	if file, err := filepath.EvalSymlinks(given); err == nil && given != "" { // A name like /dev/stdin may lead to no path.
