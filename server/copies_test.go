@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -29,12 +30,14 @@ import (
 type copies struct {
 	t     *testing.T
 	cfg   server.Config
+	notes string // Their directory.
 	token string // Of a login. It is empty until watch.
 }
 
 func newCopies(t *testing.T) *copies {
 	t.Helper()
-	return &copies{t: t, cfg: server.Config{Secret: "0b7d41c6e95a4f38a2d3c87e16f0945b", Database: pgtest.URL(t), Listen: anyPort}}
+	url := pgtest.URL(t)
+	return &copies{t: t, cfg: server.Config{Secret: "0b7d41c6e95a4f38a2d3c87e16f0945b", Database: url, Listen: anyPort}, notes: notesOf(t, url)}
 }
 
 // startProcess starts a copy whose actor "late" never finishes a run, and does not wait for it.
@@ -217,6 +220,10 @@ func TestCopies_newOnesSettleTheRunsOfThoseThatWereKilled(t *testing.T) {
 	}
 	c.areWell(next.URL())
 	c.haveRows(1)
+	testkit.Eventually(t, "the notes of the dead copies are gone, also of the idle one", func() bool {
+		left, err := filepath.Glob(filepath.Join(c.notes, "*.notes"))
+		return err == nil && len(left) == 1
+	})
 }
 
 func TestCopies_oneServesAloneAndTakesBackThoseThatReturn(t *testing.T) {

@@ -17,6 +17,9 @@ import (
 
 	"github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/runs/notes"
+	nodeserver "github.com/tandem-actors/tandem/internal/node/server"
+	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 	"github.com/tandem-actors/tandem/server"
@@ -26,6 +29,19 @@ const (
 	oldSecret = "5f1c09be7a3d48e2b6c0917fd4a85e23"
 	newSecret = "c7e2a91d04b85f36e9d1704a2bc8f561"
 )
+
+// notesOf returns where the copies with that database note their runs, and removes it when the test ends.
+func notesOf(t *testing.T, url string) string {
+	t.Helper()
+	root, err := nodeserver.ScratchRoot()
+	noError(t, err)
+	address, err := postgres.ParseAddress(url)
+	noError(t, err)
+	dir, err := notes.DefaultPath(filepath.Join(root, "notes"), address.Tables())
+	noError(t, err)
+	t.Cleanup(func() { noError(t, os.RemoveAll(dir)) })
+	return dir
+}
 
 // wantRefusal checks that a start fails by itself, with an error that has text.
 func wantRefusal(t *testing.T, cfg server.Config, text string) {
@@ -43,6 +59,7 @@ func wantRefusal(t *testing.T, cfg server.Config, text string) {
 func TestStart_copiesTakeOverADirectoryAndChangeTheirSecret(t *testing.T) {
 	t.Parallel()
 	dir, url := t.TempDir(), pgtest.URL(t)
+	notesOf(t, url)
 	withDir := server.Config{Dir: dir, Database: url, Listen: anyPort, Node: cluster.Config{Owner: "shop"}}
 	first := start(t, withDir)
 	id := queueGreeting(t, first.Node().Named("greeter"))
@@ -62,7 +79,7 @@ func TestStart_copiesTakeOverADirectoryAndChangeTheirSecret(t *testing.T) {
 	noError(t, errors.Join(moved.Close(), both.Close()))
 	wantRefusal(t, withDir, "share a secret")
 
-	last := start(t, server.Config{Secret: newSecret, Database: url, Listen: anyPort})
+	last := start(t, server.Config{Dir: dir, Secret: newSecret, Database: url, Listen: anyPort})
 	wantRefusal(t, server.Config{Secret: oldSecret, Database: url, Listen: anyPort}, "the secret does not open its keys")
 	c, err := client.New(client.Config{URL: last.URL(), Token: login})
 	noError(t, err)

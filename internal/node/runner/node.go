@@ -66,7 +66,7 @@ type Uplink struct {
 	Post *signpost.Post
 	// Hear takes the messages of [enroll.ServersSubject]. It may be nil.
 	Hear func(subject, reply string, data []byte)
-	// Home and EarlierHomes are the results of [enroll.Member.Homes].
+	// Home and EarlierHomes are the results of [enroll.Member.Homes]. A copy without state has only Home.
 	Home         string
 	EarlierHomes []string
 	// IsTunneled says that they lead through a tunnel.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
@@ -19,14 +18,14 @@ const (
 	refusalPause   = 2 * time.Second
 )
 
-// checkDatabase returns an error if the database says that it belongs to another cluster than that of state.
-func (s *Server) checkDatabase(ctx context.Context, state *enroll.State) error {
+// checkDatabase returns an error if the database says that it belongs to another cluster than that with fingerprints.
+func (s *Server) checkDatabase(ctx context.Context, fingerprints []string) error {
 	if s.cfg.Registrar.Database == nil {
 		return nil
 	}
 	ctx, stop := context.WithTimeout(ctx, refusalTimeout)
 	defer stop()
-	switch err := postgres.CheckCluster(ctx, s.cfg.Registrar.Database, state.Fingerprints()); {
+	switch err := postgres.CheckCluster(ctx, s.cfg.Registrar.Database, fingerprints); {
 	case errors.Is(err, postgres.ErrNeedsSecret):
 		return usererr.Errorf(usererr.Failed, "", "%w", err)
 	case errors.As(err, new(*postgres.OtherClusterError)):
@@ -36,11 +35,20 @@ func (s *Server) checkDatabase(ctx context.Context, state *enroll.State) error {
 	return nil // The registrar reports all other failures, and outlasts them.
 }
 
+// checkNeedsNoSecret returns an error if the database belongs to copies that share a secret. It is called before the
+// server makes keys, because those would keep it from starting as such a copy, too.
+func (s *Server) checkNeedsNoSecret(ctx context.Context) error {
+	if err := s.checkDatabase(ctx, []string{postgres.NoKeys}); errors.Is(err, postgres.ErrNeedsSecret) {
+		return err
+	}
+	return nil // Other refusals must name the fingerprint of the new keys.
+}
+
 // awaitRefusal repeats checkDatabase until that fails, or ctx is done. The database may have been away, or another
 // cluster may take it first.
 func (s *Server) awaitRefusal(ctx context.Context) error {
 	for s.cfg.Registrar.Database != nil && sleep.For(ctx, refusalPause) == nil {
-		if err := s.checkDatabase(ctx, s.service.State); err != nil {
+		if err := s.checkDatabase(ctx, s.service.State.Fingerprints()); err != nil {
 			return err
 		}
 	}

@@ -49,7 +49,10 @@ type doorway struct {
 }
 
 // foundAlone makes the keys of a new cluster.
-func (s *Server) foundAlone() (*enroll.State, error) {
+func (s *Server) foundAlone(ctx context.Context) (*enroll.State, error) {
+	if err := s.checkNeedsNoSecret(ctx); err != nil {
+		return nil, err
+	}
 	// A free port is not the address of a former self, and a database knows its cluster.
 	isFixed := !s.cfg.HasFreePort && portOf(s.cfg.Registrar.HTTP) != 0
 	if isFixed && s.cfg.Registrar.Database == nil {

@@ -161,7 +161,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	case <-s.startRegistrar(serving, stopNode):
 		_, addr, _ := strings.Cut(s.registrar.NATSURL, "://")
 		s.sharedNATS.Set(tunnel.To(addr))
-		err = n.Run(ctx, runner.Uplink{URLs: s.registrar.NATSURL, Tunnels: s.tunnelEnds()})
+		err = n.Run(ctx, runner.Uplink{URLs: s.registrar.NATSURL, Tunnels: s.tunnelEnds(), Home: s.home()})
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}

@@ -79,7 +79,7 @@ func (s *Server) openKeys(ctx context.Context, log *slog.Logger) (*enroll.State,
 	if err != nil {
 		return nil, err
 	}
-	return state, s.checkDatabase(ctx, state)
+	return state, s.checkDatabase(ctx, state.Fingerprints())
 }
 
 // openState returns the keys of the server. At the first start, it makes them, or gets them from another server.
@@ -103,7 +103,7 @@ func (s *Server) openState(ctx context.Context) (*enroll.State, error) {
 	case s.cfg.foundsTogether():
 		return s.foundOrJoin(ctx)
 	case s.cfg.Join == "" && s.cfg.Token == "":
-		return s.foundAlone()
+		return s.foundAlone(ctx)
 	case s.cfg.Join == "" || s.cfg.Token == "":
 		const hint = "on a server, this prints the command for this machine: tandem token server"
 		return nil, usererr.Errorf(usererr.Usage, hint, "a further server needs both --join and a token")

@@ -105,6 +105,15 @@ func (s *Server) keepKeys(serving, starting context.Context) error {
 	return nil
 }
 
+// home returns what names the cluster in the notes of a copy without state, and "" for another server. Notes of an
+// unknown cluster stay for weeks, so each crash would leave some in memory.
+func (s *Server) home() string {
+	if s.stateless == nil {
+		return ""
+	}
+	return string(s.service.State.Pin())
+}
+
 // open fills the scratch directory from the database. It waits while that is away.
 func (c *stateless) open(ctx context.Context, log *slog.Logger) (*enroll.State, error) {
 	for begun, isLogged := time.Now(), false; ; {
