@@ -59,7 +59,7 @@ Signals and further settings are those of "tandem start", but --drain-grace is a
 	flags.IntVar(&r.NATSClusterPort, "nats-cluster-port", r.NATSClusterPort, "port for the NATS of other servers")
 	flags.StringVar(&r.Gossip, "gossip", r.Gossip, "host:port for gossip with other servers, TCP and UDP")
 	flags.StringVar(&r.Ring, "ring", r.Ring, "host:port for the gossip that detects dead servers, TCP and UDP")
-	flags.IntVar(&r.Voters, "voters", 0, "how many servers the cluster has; a new, lower number removes the stopped ones (default: those that have joined); also $TANDEM_VOTERS")
+	flags.IntVar(&r.Voters, "voters", 0, "how many servers the cluster has; a new, lower number removes the stopped ones; with a secret, also $TANDEM_VOTERS (default: those that have joined)")
 	flags.StringSliceVar(&s.Forget, "forget", nil, "`names` of servers that have stopped for good, to remove them from the cluster")
 	flags.BoolVar(&s.printsTokens, "print-tokens", true, "print tokens at the first start, unless the output goes to the journal")
 	flags.BoolVar(&r.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again, if their token allows it")
