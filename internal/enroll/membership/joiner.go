@@ -60,6 +60,7 @@ type Joiner struct {
 	notice    atomic.Pointer[[]byte] // the latest list of servers that Stay has not seen
 	strangers []string               // the addresses of other clusters that were logged
 	tunnels   tunnels
+	seeker    seeker
 	expiry    expiry
 }
 
@@ -85,6 +86,7 @@ func Open(cfg Config) (j *Joiner, err error) {
 
 // Close ends the tunnels, and unlocks the state directory.
 func (j *Joiner) Close() {
+	j.seeker.stop()
 	j.tunnels.close()
 	if j.lock != nil {
 		_ = j.lock.Close() // Nothing was written.
@@ -140,6 +142,7 @@ func (j *Joiner) openRoute(ctx context.Context, a Access) (_ Access, err error) 
 		a.Post = j.post
 	}
 	j.followServers()
+	j.seek(ctx)
 	if a.IsTunneled {
 		a.URLs, err = j.tunnels.open(ctx, j.log)
 	}

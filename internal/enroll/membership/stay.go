@@ -23,6 +23,7 @@ const (
 // Stay keeps the addresses of the servers up to date for the connections and the next start. It returns nil when ctx is
 // done, or an error when the machine was removed.
 func (j *Joiner) Stay(ctx context.Context, isConnected func() bool) error {
+	j.seeker.stop()
 	for last, pause := time.Now(), time.Duration(0); sleep.For(ctx, cutOffPause) == nil; {
 		due := pause
 		if isConnected() {
@@ -68,11 +69,7 @@ func (j *Joiner) takeNotice() (needsRefresh bool) {
 
 // followServers gives the connections of the machine the servers that it knows now.
 func (j *Joiner) followServers() {
-	if j.post != nil {
-		j.post.Set(j.member.Advice())
-	} else if routes := j.member.Tunnels(); routes != nil { // The ports of open tunnels need a route.
-		j.tunnels.set(routes)
-	}
+	j.advise(j.member)
 	strangers := j.member.Strangers()
 	for _, addr := range strangers {
 		if !slices.Contains(j.strangers, addr) {
@@ -82,6 +79,15 @@ func (j *Joiner) followServers() {
 		}
 	}
 	j.strangers = strangers
+}
+
+// advise gives the connections of the machine the servers of m. Any goroutine may call it.
+func (j *Joiner) advise(m *enroll.Member) {
+	if j.post != nil {
+		j.post.Set(m.Advice())
+	} else if routes := m.Tunnels(); routes != nil { // The ports of open tunnels need a route.
+		j.tunnels.set(routes)
+	}
 }
 
 // followStanding acts on what a server has last said about the machine's key. It fails if the machine was removed.
