@@ -218,11 +218,11 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 	if asked.Kind == member {
 		return s.enrollMember(r, port, &asked)
 	}
-	l, err := s.State.storedLedger()
+	token := bearer(r)
+	l, err := s.State.ledgerFor(r.Context(), token)
 	if err != nil {
 		return nil, err
 	}
-	token := bearer(r)
 	if code, why := l.refusal(token, asked.Kind, time.Now()); code != "" {
 		return nil, s.refuse(r, code, why)
 	}

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
@@ -276,6 +277,17 @@ func (s *Service) KeepShared(ctx context.Context, host string) {
 		s.expelRemoved()
 		return nil
 	})
+}
+
+// ledgerFor returns the stored ledger, to judge a token. A copy that has just started is not told of new tokens, so an
+// unknown one waits for [Service.KeepShared]. It causes no request to the database, because anybody can send one.
+func (s *State) ledgerFor(ctx context.Context, token string) (*Ledger, error) {
+	l, err := s.storedLedger()
+	if err != nil || !s.IsShared() || l.find(token) != nil {
+		return l, err
+	}
+	_ = sleep.For(ctx, 2*shareInterval) // It fails only if the client has left.
+	return s.storedLedger()
 }
 
 // Flush makes the directory of a copy without state and its vault alike.

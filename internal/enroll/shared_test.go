@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/link/webcore"
@@ -98,6 +99,22 @@ func TestShared_E21_confirmedChangesOutlastTheirCopies(t *testing.T) {
 	if c.State.Pin() != a.State.Pin() || !slices.Equal(c.State.Fingerprints(), a.State.Fingerprints()) {
 		t.Error("a new copy is of another cluster")
 	}
+}
+
+func TestShared_E21_takesATokenThatAnotherCopyHasJustMade(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		v := newMemoryVault(t)
+		a, b := v.startCopy(t), v.startCopy(t)
+		token := a.mint(Join)
+		found := make(chan *Token, 1)
+		go func() { found <- must(b.State.ledgerFor(t.Context(), token)).find(token) }()
+		time.Sleep(shareInterval)
+		b.follow()
+		if <-found == nil {
+			t.Error("the token is unknown")
+		}
+	})
 }
 
 func TestShared_E21_changesNothingWithoutItsDatabase(t *testing.T) {
