@@ -91,6 +91,9 @@ func (u *Uplink) AskPolicy(ctx context.Context) (enroll.Policy, error) {
 	return j.AskPolicy(ctx)
 }
 
+// Homes is [enroll.Member.Homes].
+func (u *Uplink) Homes() (label string, earlier []string) { return u.atStart.Homes() }
+
 // connect sets u.Access, from the keys or the token of r.
 func (u *Uplink) connect(ctx context.Context, r Request) (err error) {
 	j := u.joiner

@@ -24,6 +24,27 @@ const maxElsewhere = 3
 type Positions struct {
 	Position
 	Elsewhere []Position `cbor:"16,keyasint,omitempty"` // The latest first.
+	// Left has the position with which the node's machine has left each earlier cluster, by the label of that.
+	Left map[string]Position `cbor:"17,keyasint,omitempty"`
+}
+
+// At returns the positions for a machine that its user has moved to home from the earlier ones. A new home gets those of
+// the last, whose store it may have in an older state. An earlier home gets back its own, because the later ones were
+// trials, whose stores may have its id.
+func (all Positions) At(home string, earlier []string) Positions {
+	if own, isBack := all.Left[home]; isBack {
+		all.Position, all.Elsewhere = own, nil
+	}
+	left := make(map[string]Position, len(earlier))
+	for _, label := range earlier {
+		p, isKnown := all.Left[label]
+		if !isKnown {
+			p = all.Position
+		}
+		left[label] = p
+	}
+	all.Left = left
+	return all
 }
 
 // With returns all with p as the latest position.

@@ -16,6 +16,7 @@ func (n *Node) adoptMachine(ctx context.Context) (_ context.Context, release fun
 		return ctx, func() error { return nil }
 	}
 	n.cfg.Keys = u.Keys
+	n.moveNotes(u.Homes())
 	n.uplink = Uplink{IsTunneled: u.IsTunneled, Boot: u.Boot, Removed: u.Removed.Done(), Policy: u.AskPolicy}
 	ctx, stop := context.WithCancelCause(ctx)
 	unwatch := context.AfterFunc(u.Removed, func() { stop(context.Cause(u.Removed)) })
@@ -23,6 +24,13 @@ func (n *Node) adoptMachine(ctx context.Context) (_ context.Context, release fun
 		unwatch()
 		stop(nil)
 		return context.Cause(u.Removed)
+	}
+}
+
+// moveNotes tells the notes of the node the results of [enroll.Member.Homes].
+func (n *Node) moveNotes(home string, earlier []string) {
+	if n.successor != nil && home != "" {
+		n.successor.MoveTo(home, earlier)
 	}
 }
 

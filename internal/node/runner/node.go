@@ -133,9 +133,7 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 	n.uplink = uplink
 	n.cfg.serverURLs, n.cfg.tunnels = uplink.URLs, uplink.Tunnels
 	n.cfg.Keys = cmp.Or(uplink.Keys, n.cfg.Keys)
-	if n.successor != nil && uplink.Home != "" {
-		n.successor.MoveTo(uplink.Home, uplink.EarlierHomes)
-	}
+	n.moveNotes(uplink.Home, uplink.EarlierHomes)
 	unlock, err := n.openLogs()
 	if err != nil {
 		return err

@@ -42,8 +42,8 @@ type Config struct {
 	KeptCancels func(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error)
 	// Versions returns the version of each other server, or "" if that is unknown. It may be nil.
 	Versions func() map[string]string
-	// Fork is the id that the store takes if it turns out to be a copy. It is zero if the copy has replaced its
-	// original, which then cannot run beside it (Q23).
+	// Fork is the id that the store takes if it turns out to be a copy. It is zero unless the store is known to be
+	// in a new place, because nodes must notice a return to the state before a failover or a restore (Q23).
 	Fork identity.UUID
 	// StoresLeases lets the wait for an overdue lease outlast a term. All dispatchers of the store must have it, because
 	// another would renew such a lease and leave it stored. So release 0.6 must not be able to use the store.

@@ -49,6 +49,7 @@ type Dir struct {
 	log     *slog.Logger
 	machine provenance.Machine
 	seen    map[string]bool // The names of the files that Scan is done with.
+	home    string          // The cluster of MoveTo, or "".
 	earlier []string        // See MoveTo.
 
 	// Tests let these fail.
@@ -156,7 +157,10 @@ func (d *Dir) read(path string) (*Left, error) {
 
 // MoveTo replaces the Cluster of d's [Config], before [Dir.Create]. That cluster may have been restored from one of
 // earlier, so it gets their notes. But it may be only a trial, so those notes stay.
-func (d *Dir) MoveTo(cluster string, earlier []string) { d.cfg.Cluster, d.earlier = cluster, earlier }
+func (d *Dir) MoveTo(cluster string, earlier []string) {
+	d.cfg.Cluster = cluster
+	d.home, d.earlier = cluster, earlier
+}
 
 // Place decides whether left is of d's cluster. It must be called again after [Dir.MoveTo].
 func (d *Dir) Place(left *Left) {

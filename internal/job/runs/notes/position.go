@@ -12,7 +12,7 @@ import (
 // the notes of an instance, it stays after an orderly stop.
 const positionName = "position"
 
-// LoadPosition returns what a node of this directory has saved last, or zero.
+// LoadPosition returns what a node of this directory has saved last for its cluster, or zero.
 func (f *File) LoadPosition() queue.Positions {
 	var p queue.Positions
 	if f == nil {
@@ -25,9 +25,9 @@ func (f *File) LoadPosition() queue.Positions {
 	if err != nil {
 		// Log: Until its next queued run, this node cannot show that the store has [gone back](history.md#snapshots).
 		f.dir.log.Warn("position of the store cannot be read", slog.Any("error", err))
-		return queue.Positions{}
+		p = queue.Positions{}
 	}
-	return p
+	return p.At(f.dir.home, f.dir.earlier)
 }
 
 // SavePosition keeps p for the next node of this directory, and waits for the disk.
