@@ -40,13 +40,13 @@ func DurationsAt(places []Place) string {
 	if len(places) == 0 {
 		return FormatGo
 	}
-	format := FormatGoDurations
+	format := []byte(FormatGoDurations)
 	for _, place := range places {
-		if format += beforePlace + string(place); len(format) > maxFormat {
+		if format = append(format, beforePlace+string(place)...); len(format) > maxFormat {
 			return formatGoMixed
 		}
 	}
-	return format
+	return string(format)
 }
 
 // hasPlaces reports whether format may be a result of [DurationsAt]. It may be from any client, and travels unquoted in

@@ -132,7 +132,7 @@ func (c *stateless) open(ctx context.Context, log *slog.Logger) (*enroll.State, 
 			log.Warn("waiting for the database", slog.Any("error", err))
 		}
 		if cause := sleep.For(ctx, databasePause); cause != nil {
-			return nil, fmt.Errorf("%w while the server waited for its database: %v", cause, err)
+			return nil, fmt.Errorf("%w while the server waited for its database: %s", cause, err.Error())
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +60,10 @@ func (g *Guard) trouble() error {
 // divert refuses r or passes it on to another server, if this one is in trouble or is not the one that the client
 // means. It reports whether it has answered.
 func (g *Guard) divert(w *safeWriter, r *http.Request) bool {
-	why := cmp.Or(g.Open.CheckList.Answer(w, r), g.trouble())
+	why := g.Open.CheckList.Answer(w, r)
+	if why == nil {
+		why = g.trouble()
+	}
 	if why == nil || r.URL.Path == "/livez" {
 		return false
 	}
