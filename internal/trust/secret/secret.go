@@ -42,9 +42,9 @@ type Secret struct{ key func() []byte }
 type Set []Secret
 
 // Parse returns the secrets in text, which commas or space separate. An error matches [ErrWeak] if one could be guessed.
-// No error has any part of text.
+// No error has any part of text. Quotes are no part of a secret, because only some readers of settings remove them.
 func Parse(text string) (Set, error) {
-	texts := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	texts := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(`,"'`, r) || unicode.IsSpace(r) })
 	for i, one := range texts {
 		switch why := weakness(one); {
 		case why != "" && len(texts) == 1:
@@ -54,7 +54,7 @@ func Parse(text string) (Set, error) {
 		}
 	}
 	if len(texts) == 0 && strings.TrimSpace(text) != "" {
-		return nil, fmt.Errorf("%w: it has only commas", ErrWeak)
+		return nil, fmt.Errorf("%w: it has only commas or quotes", ErrWeak)
 	}
 	if len(texts) > maxSecrets {
 		return nil, fmt.Errorf("there are %d secrets, and a copy takes at most %d", len(texts), maxSecrets)
