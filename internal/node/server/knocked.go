@@ -53,6 +53,11 @@ func (s *Server) foundAlone(ctx context.Context) (*enroll.State, error) {
 	if err := s.checkNeedsNoSecret(ctx); err != nil {
 		return nil, err
 	}
+	if len(s.cfg.Secret) > 0 {
+		// Log: Further copies with these settings would each make a cluster of their own. If there shall be any, give all of
+		// them a database or their peers, and remove this one's directory.
+		s.service.Log.Warn("this copy makes a cluster alone", slog.String("reason", "it has a secret, but neither a database nor peers"))
+	}
 	// A free port is not the address of a former self, and a database knows its cluster.
 	isFixed := !s.cfg.HasFreePort && portOf(s.cfg.Registrar.HTTP) != 0
 	if isFixed && s.cfg.Registrar.Database == nil {

@@ -39,8 +39,7 @@ type Server struct {
 	door                                  doorway
 	standby                               web.Standby
 
-	joinTimeout time.Duration // how long a copy waits for its keys; zero for no limit
-	isNewcomer  bool          // whether the secret has got it its keys at this start
+	isNewcomer bool // whether the secret has got it its keys at this start
 
 	registrar daemon.Ready // its addresses
 	failure   error        // why the registrar has ended; read after the wait for wg
@@ -126,7 +125,7 @@ func (s *Server) Run(ctx context.Context, cfg runner.Config) error {
 	defer stopNode(nil)
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
-	s.cfg.Registrar.Abort, s.joinTimeout = cfg.Abort, cfg.JoinTimeout
+	s.cfg.Registrar.Abort = cfg.Abort
 	starting, endStart := context.WithCancel(serving)
 	defer endStart()
 	ready := cfg.Ready

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -19,6 +20,9 @@ import (
 )
 
 // This file starts equal copies that have the built-in store: each has the secret, the peers, and a directory of its own.
+
+// Limit (cluster): Wait of a new copy for its peers: {}. It then exits, and names those that are missing.
+const peersTimeout = 10 * time.Minute
 
 // foundsTogether reports whether the server is one of such copies. With a database, [Config.Complete] drops the peers.
 func (c *Config) foundsTogether() bool {
@@ -97,12 +101,9 @@ func (s *Server) foundOrJoin(ctx context.Context) (*enroll.State, error) {
 		return nil, err
 	}
 	n.Self.API = portOf(l.Addr().String())
-	if s.joinTimeout > 0 {
-		const hint = "start all copies, also one that still has its directory, and check that --peers leads to each"
-		limited, stop := context.WithTimeoutCause(ctx, s.joinTimeout, usererr.Errorf(usererr.Unreachable, hint, "this copy has got no keys within %v", s.joinTimeout))
-		defer stop()
-		ctx = limited
-	}
+	const hint = "start all copies, also one that still has its directory, and check that --peers leads to each"
+	ctx, stop := context.WithTimeoutCause(ctx, peersTimeout, usererr.Errorf(usererr.Unreachable, hint, "this copy has got no keys within %v", peersTimeout))
+	defer stop()
 	state, hasFounded, err := n.Run(ctx, l)
 	r.Fresh, s.isNewcomer = hasFounded, !hasFounded // Only under new keys has no voter promised anything.
 	return state, explainPeers(err, s.cfg.StateDir)
