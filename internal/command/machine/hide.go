@@ -126,7 +126,7 @@ func markIfNew(dir string) bool {
 	entries, _ := os.ReadDir(dir) // The command reports a directory that it cannot use.
 	expected := []string{"lost+found"}
 	if _, isRestored := enroll.RestoredFrom(dir); isRestored {
-		expected = append(expected, "restored", "keys", "history.db", "registrar.lock")
+		expected = slices.Concat(expected, enroll.RestoreMarks(), []string{"keys", "history.db", "registrar.lock"})
 	}
 	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !slices.Contains(expected, e.Name()) }) {
 		_, err := os.Stat(marker)
