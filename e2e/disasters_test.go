@@ -137,8 +137,9 @@ func TestLongDisaster_theDatabaseIsEmptiedOrOutlivesTheKeys(t *testing.T) {
 	h.server.stop(syscall.SIGTERM)
 
 	next := h.newServerHome()
+	refusal := next.awaitAdvice("database assign", next.complete("server", "--database-file", database)...)
+	next.expect(0, ``, advised(t, refusal, "database assign", "DATABASE", database)...)
 	next.serve("server", "--database-file", database, "--pool=later=true")
-	next.expect(0, ``, advised(t, next.awaitAdvice("database assign", "check"), "database assign", "DATABASE", database)...)
 	next.releasesByAdvice(run)
 }
 

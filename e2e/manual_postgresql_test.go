@@ -50,9 +50,9 @@ func TestManual_postgreSQL(t *testing.T) {
 	a.prints(example("database hold"), `ON HOLD\n\S+ +1$`)
 
 	a.sh("rm -r .local/state/tandem .config/tandem")
-	server = a.serve(serve + " --pool=later=true")
-	fingerprint := server.prints(1, `database assign ([0-9a-f]{8})`)[1]
-	a.prints(example("database assign", "FINGERPRINT", fingerprint), `ON HOLD\n\S+ +1$`)
+	fingerprint := a.launch(serve).prints(1, `database assign ([0-9a-f]{8})`)[1]
+	a.prints(example("database assign FINGERPRINT", "FINGERPRINT", fingerprint), `ON HOLD\n\S+ +1$`)
+	a.serve(serve + " --pool=later=true")
 	a.prints(check, ``)
 	a.prints("tandem runs --state queued -o name", waits)
 }
@@ -127,10 +127,16 @@ func (a *databaseAdmin) prints(script, pattern string) {
 	})
 }
 
-// serve starts the command of a server on free ports, and waits until it is up.
+// launch starts the command of a server on free ports.
+func (a *databaseAdmin) launch(command string) *program {
+	a.Helper()
+	return launch(a.T, a.env, a.shell("exec "+command+" "+strings.Join(freePorts, " ")+a.ports))
+}
+
+// serve launches a server, and waits until it is up.
 func (a *databaseAdmin) serve(command string) *program {
 	a.Helper()
-	p := launch(a.T, a.env, a.shell("exec "+command+" "+strings.Join(freePorts, " ")+a.ports))
+	p := a.launch(command)
 	p.prints(1, `^Tandem server `)
 	return p
 }
