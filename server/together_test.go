@@ -97,16 +97,22 @@ func (c *peerCopies) lose(which ...int) {
 	}
 }
 
+// awaitLog waits until a copy has logged want.
+func (c *peerCopies) awaitLog(i int, want string) {
+	c.Helper()
+	testkit.Retry(c.T, func() error {
+		if text := c.logs[i].String(); !strings.Contains(text, want) {
+			return fmt.Errorf("copy %d logs no %q, but %s", i, want, text)
+		}
+		return nil
+	})
+}
+
 // awaitsThird waits until the first two copies have said that they wait for the third. They must have no keys then.
 func (c *peerCopies) awaitsThird() {
 	c.Helper()
 	for i := range 2 {
-		testkit.Retry(c.T, func() error {
-			if text := c.logs[i].String(); !strings.Contains(text, c.configs[2].Listen+" does not answer") {
-				return fmt.Errorf("copy %d logs %s", i, text)
-			}
-			return nil
-		})
+		c.awaitLog(i, c.configs[2].Listen+" does not answer")
 		if enroll.IsServer(c.configs[i].Dir) {
 			c.Fatalf("copy %d has keys without the third", i)
 		}
@@ -163,6 +169,41 @@ func TestPeers_foundOneClusterThatOutlastsADirectory(t *testing.T) {
 	c.stop(1)
 	awaitGreeting(t, c.greeter(0), id)
 	queueGreeting(t, c.greeter(2))
+}
+
+func TestPeers_thatHaveMadeClustersOfTheirOwnSaySo(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	c := newPeerCopies(t)
+	for i, cfg := range c.configs {
+		cfg.Peers = ""
+		alone, err := server.Start(testkit.Soon(t), cfg)
+		noError(t, err)
+		noError(t, alone.Close())
+		c.awaitLog(i, "this copy makes a cluster alone")
+	}
+
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	for i := range 2 {
+		c.starts.Go(func() {
+			if s, err := server.Start(ctx, c.configs[i]); err == nil {
+				t.Errorf("copy %d serves without a majority (Close: %v)", i, s.Close())
+			}
+		})
+		testkit.Retry(t, func() error { // The first one must notice a peer that comes after its own start.
+			conn, err := net.Dial("tcp", c.configs[i].Listen)
+			if err != nil {
+				return err
+			}
+			return conn.Close()
+		})
+	}
+	c.awaitLog(0, "a peer differs from this copy")
+	c.awaitLog(1, "a peer differs from this copy")
+	if _, err := server.Start(testkit.Soon(t), c.configs[2]); err == nil || !strings.Contains(err.Error(), "other keys than most of its peers") {
+		t.Errorf("the third copy: %v", err)
+	}
 }
 
 // listedAt returns the entry of a copy that has run.

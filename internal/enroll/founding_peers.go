@@ -99,15 +99,15 @@ func (p PeerList) ask(ctx context.Context, set secret.Set) []sighting {
 }
 
 // CheckPeers returns an error that matches [ErrWrongSecret] or [ErrOtherCluster] if most copies differ from this server,
-// which has its keys. If fewer do, the fault may be theirs, so it only logs that.
+// which has its keys. If fewer do, the fault may be theirs, so it only logs that, once.
 func (s *Service) CheckPeers(ctx context.Context, p PeerList) error {
 	isDecisive, err := dissent(p.ask(ctx, s.Secret), s.State.Pin(), p.Count)
 	if isDecisive {
 		return err
 	}
-	if err != nil {
+	if err != nil && !s.hasLoggedDissent.Swap(true) {
 		// Log: A copy at one of the addresses of `--peers` has another secret, or the keys of another cluster. Correct
-		// the settings of the one that is wrong.
+		// the settings of the one that is wrong. If copies have made clusters of their own, keep one directory, and empty the others.
 		s.Log.Warn("a peer differs from this copy", slog.String("error", err.Error()))
 	}
 	return nil

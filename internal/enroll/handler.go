@@ -99,7 +99,8 @@ type Service struct {
 	refused atomic.Int64           // The second in which a refusal was last logged.
 	expel   atomic.Pointer[func()] // See [Service.OnRemoval].
 
-	checkUse atomic.Pointer[UseCheck]
+	checkUse         atomic.Pointer[UseCheck]
+	hasLoggedDissent atomic.Bool // See [Service.CheckPeers].
 
 	unsavedFlags *listFlags // What ApplyFlags could not write. It must be on disk before the server's id.
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -44,11 +45,11 @@ func (s *Server) checkNeedsNoSecret(ctx context.Context) error {
 	return nil // Other refusals must name the fingerprint of the new keys.
 }
 
-// awaitRefusal repeats checkDatabase until that fails, or ctx is done. The database may have been away, or another
-// cluster may take it first.
+// awaitRefusal repeats checkDatabase and checkPeers until one fails, or ctx is done. The database may have been away,
+// or another cluster may take it first, and peers may start later.
 func (s *Server) awaitRefusal(ctx context.Context) error {
-	for s.cfg.Registrar.Database != nil && sleep.For(ctx, refusalPause) == nil {
-		if err := s.checkDatabase(ctx, s.service.State.Fingerprints()); err != nil {
+	for sleep.For(ctx, refusalPause) == nil {
+		if err := cmp.Or(s.checkDatabase(ctx, s.service.State.Fingerprints()), s.checkPeers(ctx)); err != nil {
 			return err
 		}
 	}
