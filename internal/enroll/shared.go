@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -45,6 +46,8 @@ type mirror struct {
 	base    map[string]string // The files as the directory last had them in common with the vault.
 
 	unreadable error // Why stored is not what the vault has last returned.
+
+	followed atomic.Pointer[time.Time] // The directory has all that the vault had then. Nil at first.
 }
 
 // IsShared reports whether the directory is that of a copy without state.
@@ -260,7 +263,12 @@ func (m *mirror) poll(ctx context.Context) (isAhead bool, err error) {
 // that of the server's certificate.
 func (s *Service) KeepShared(ctx context.Context, host string) {
 	done := "" // The stamp of the files whose content the vault has.
-	s.repeat(ctx, shareInterval, "keep tokens and machines in the database", func() error {
+	s.repeat(ctx, shareInterval, "keep tokens and machines in the database", func() (err error) {
+		defer func(begun time.Time) {
+			if err == nil {
+				s.State.mirror.followed.Store(&begun)
+			}
+		}(time.Now())
 		isAhead, err := s.State.mirror.poll(ctx)
 		stamp := s.State.stamp() + stampOf(s.State.dir, keys.Node, keys.Registrar, loggedFile, namesFile)
 		if err != nil || !isAhead && stamp == done {
@@ -286,8 +294,13 @@ func (s *State) ledgerFor(ctx context.Context, token string) (*Ledger, error) {
 	if err != nil || !s.IsShared() || l.find(token) != nil {
 		return l, err
 	}
-	_ = sleep.For(ctx, 2*shareInterval) // It fails only if the client has left.
-	return s.storedLedger()
+	asked := time.Now()
+	for time.Since(asked) < 2*shareInterval && sleep.For(ctx, shareInterval/10) == nil {
+		if at := s.mirror.followed.Load(); at != nil && at.After(asked) {
+			return s.storedLedger()
+		}
+	}
+	return nil, webcore.Problemf(http.StatusServiceUnavailable, "database", "its database has not said whether the token is new").WithRetry(1)
 }
 
 // Flush makes the directory of a copy without state and its vault alike.

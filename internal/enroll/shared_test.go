@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -107,11 +108,13 @@ func TestShared_E21_takesATokenThatAnotherCopyHasJustMade(t *testing.T) {
 		v := newMemoryVault(t)
 		a, b := v.startCopy(t), v.startCopy(t)
 		token := a.mint(Join)
-		found := make(chan *Token, 1)
-		go func() { found <- must(b.State.ledgerFor(t.Context(), token)).find(token) }()
-		time.Sleep(shareInterval)
-		b.follow()
-		if <-found == nil {
+		_, err := b.State.ledgerFor(t.Context(), token)
+		if p, ok := errors.AsType[*webcore.Problem](err); !ok || p.Status != http.StatusServiceUnavailable {
+			t.Errorf("a copy that has not read its database says %v", err)
+		}
+		b.Log = slog.New(slog.DiscardHandler)
+		time.AfterFunc(shareInterval, func() { b.KeepShared(t.Context(), "localhost") }) // The bubble waits for it.
+		if must(b.State.ledgerFor(t.Context(), token)).find(token) == nil {
 			t.Error("the token is unknown")
 		}
 	})
