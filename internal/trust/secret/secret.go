@@ -42,9 +42,14 @@ type Secret struct{ key func() []byte }
 type Set []Secret
 
 // Parse returns the secrets in text, which commas or space separate. An error matches [ErrWeak] if one could be guessed.
-// No error has any part of text. Quotes are no part of a secret, because only some readers of settings remove them.
+// No error has any part of text. Quotes around a secret are no part of it, because only some readers of settings remove them.
 func Parse(text string) (Set, error) {
-	texts := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(`,"'`, r) || unicode.IsSpace(r) })
+	var texts []string
+	for one := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		if one = strings.Trim(one, `"'`); one != "" {
+			texts = append(texts, one)
+		}
+	}
 	for i, one := range texts {
 		switch why := weakness(one); {
 		case why != "" && len(texts) == 1:

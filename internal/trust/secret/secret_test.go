@@ -47,6 +47,9 @@ func TestKey_dependsOnTheSecretAndThePurpose(t *testing.T) {
 	if err != nil || len(set) != 3 {
 		t.Fatalf("got %d secrets and %v, want 3", len(set), err)
 	}
+	if joined, err := Parse(one + "'" + other); err != nil || len(joined) != 1 {
+		t.Errorf("a quote within a secret gives %d secrets and %v", len(joined), err)
+	}
 	key := set[0].Key("a")
 	if !bytes.Equal(key, set[2].Key("a")) || bytes.Equal(key, set[1].Key("a")) || bytes.Equal(key, set[0].Key("b")) {
 		t.Error("keys must be equal exactly if their secrets and purposes are")
