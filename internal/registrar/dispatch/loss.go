@@ -229,14 +229,17 @@ func (lm *lossMonitor) loadCheckpoint() {
 		return
 	}
 	lm.detector.Resume(p.Checkpoint)
-	if lm.cfg.StoresLeases && !lm.timeline.isEmpty() && p.Epoch == lm.timeline.latest().Epoch {
+	if lm.storesLeases() && p.Epoch == lm.timeline.latest().Epoch {
 		lm.detector.ResumeOverdue(p.Overdue)
 	}
 }
 
+// storesLeases reports whether the checkpoint has the overdue leases. Without a timeline, no epoch says if they hold.
+func (lm *lossMonitor) storesLeases() bool { return lm.cfg.StoresLeases && !lm.timeline.isEmpty() }
+
 // saveOverdue keeps the stored leases true, and recent. It must be the last step of a round that concerns the detector.
 func (lm *lossMonitor) saveOverdue(isMaintenanceDue bool) {
-	isOld := lm.cfg.StoresLeases && isMaintenanceDue && lm.round.now.Sub(lm.savedAt) >= saveOverdueEvery
+	isOld := lm.storesLeases() && isMaintenanceDue && lm.round.now.Sub(lm.savedAt) >= saveOverdueEvery
 	if lm.detector.IsStale() || isOld && lm.detector.HasOverdue() {
 		lm.saveCheckpoint()
 	}
@@ -251,7 +254,7 @@ func (lm *lossMonitor) saveCheckpoint() {
 	// The checkpoint omits times below expireEvery, the interval at which it is saved. It names at most maxCheckpointed
 	// runs and as many nodes; the next leader counts from zero for the others.
 	p := checkpoint{Checkpoint: lm.detector.Checkpoint(expireEvery, maxCheckpointed)}
-	if lm.cfg.StoresLeases {
+	if lm.storesLeases() {
 		p.Overdue, p.Epoch = lm.detector.StoreOverdue(maxCheckpointed), lm.timeline.latest().Epoch
 	}
 	if len(p.Worked)+len(p.Silent)+len(p.Overdue) > 0 {
