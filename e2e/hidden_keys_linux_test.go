@@ -28,7 +28,7 @@ func TestJoin_hidesTheKeysOfANewMachineFromTheJobsOfRoot(t *testing.T) {
 	state := filepath.Join(t.TempDir(), "state")
 	root, err := nodeserver.ScratchRoot()
 	succeed(t, err)
-	scratch, err := os.MkdirTemp(root, "test-") // As that of a copy without state on the same machine.
+	scratch, err := os.MkdirTemp(root, "test-") //nolint:usetesting // It must be where a copy without state has its own.
 	succeed(t, err)
 	defer os.RemoveAll(scratch)
 	succeed(t, os.WriteFile(scratch+"/copy", []byte("key"), 0o600))

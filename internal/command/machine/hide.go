@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -23,6 +24,8 @@ const (
 
 	// hideMarkerFile is the empty file of a state directory whose machine hides it by default. Earlier releases made none.
 	hideMarkerFile = "hide-keys"
+
+	serverUnitUser = "tandem-server" // The unit of systemd runs a server as this user.
 )
 
 // systemTokenFiles are the files from which the units of systemd take their tokens.
@@ -108,6 +111,9 @@ func (f *hideFlag) otherSecrets(own string) []string {
 	if os.Geteuid() == 0 || !isOfUnit(own) { // The units have different users.
 		root, _ := server.ScratchRoot() // Without one, no copy of this user has keys here.
 		paths = append(paths, root)
+	}
+	if unit, err := user.Lookup(serverUnitUser); err == nil {
+		paths = append(paths, server.ScratchRootOf(unit.Uid))
 	}
 	given := cmp.Or(f.tokens.file, os.Getenv(f.tokens.variable+"_FILE"))
 	if file, err := filepath.EvalSymlinks(given); err == nil && given != "" { // A name like /dev/stdin may lead to no path.

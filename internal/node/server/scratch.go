@@ -3,11 +3,11 @@ package server
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,6 +18,8 @@ import (
 // This file gives a copy without state a directory for its keys. Nothing in it must outlast the copy.
 
 const (
+	sharedMemory  = "/dev/shm"
+	rootPrefix    = "tandem-copies-"
 	scratchPrefix = "copy-"
 	// notesDir is beside the scratch directories. By its notes, the next copy on this machine kills the jobs of a dead one.
 	notesDir = "notes"
@@ -31,11 +33,11 @@ const (
 // Docker and Kubernetes leave /dev/shm writable under a read-only root.
 func ScratchRoot() (string, error) {
 	var failures []string
-	for _, base := range []string{"/dev/shm", os.Getenv("XDG_RUNTIME_DIR"), os.TempDir()} {
+	for _, base := range []string{sharedMemory, os.Getenv("XDG_RUNTIME_DIR"), os.TempDir()} {
 		if _, err := os.Stat(base); err != nil {
 			continue
 		}
-		root := filepath.Join(base, fmt.Sprint("tandem-copies-", os.Geteuid()))
+		root := filepath.Join(base, rootPrefix+strconv.Itoa(os.Geteuid()))
 		err := statedir.MakePrivate(root)
 		if err == nil {
 			_, err = statedir.Open(root)
@@ -48,6 +50,9 @@ func ScratchRoot() (string, error) {
 	const hint = "let it write to /dev/shm, or name another directory in $XDG_RUNTIME_DIR; it need not last"
 	return "", usererr.Errorf(usererr.Failed, hint, "this copy has no place for its keys: %s", strings.Join(failures, "; "))
 }
+
+// ScratchRootOf returns where [ScratchRoot] usually is for the user with that id.
+func ScratchRootOf(uid string) string { return filepath.Join(sharedMemory, rootPrefix+uid) }
 
 // A scratch is the directory of one copy.
 type scratch struct {
