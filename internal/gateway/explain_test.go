@@ -3,9 +3,11 @@ package gateway
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -143,6 +145,10 @@ func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
 	if err != nil || len(list.Runs) != 1 {
 		t.Fatal(list, err)
 	}
+	testkit.Eventually(t, "the registrar has both runs of alice", func() bool { // Their node reports them later.
+		_, err := w.near.Journal().ExplainFor(testkit.Soon(t), run, "alice")
+		return errors.Is(err, cluster.ErrMisuse)
+	})
 	for _, route := range routes {
 		w.lacks(w.expect(409, "ambiguous", route, "", as("alice")), list.Runs[0].ID.String())
 	}
