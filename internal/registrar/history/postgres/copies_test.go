@@ -42,7 +42,7 @@ func TestCopies_aRowHasItsAgeAndItsOrigin(t *testing.T) {
 	expect("")
 }
 
-func TestCopies_P12_aCopyMakesDoWithTheConnectionsThatItHas(t *testing.T) {
+func TestCopies_ruleP12_aCopyMakesDoWithTheConnectionsThatItHas(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Start(t, "")
 	database := server.URL(t)
