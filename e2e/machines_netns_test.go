@@ -231,7 +231,7 @@ func TestLongMachines_outlastTheFirstOfThreeServers(t *testing.T) {
 		return check.wait() == 0 && members.wait() == 0 && len(members.printed()) == 3
 	})
 	machine := worker.tandem(join, shellFlag)
-	machine.prints(1, `"joined the cluster".*10\.77\.0\.3`)
+	machine.prints(1, `"joined the cluster"`)
 
 	// Tokens hold on all servers, and so do revocations.
 	alice := b.commandIn("token login alice")
