@@ -3,12 +3,10 @@
 package server_test
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -23,29 +21,38 @@ import (
 	"github.com/tandem-actors/tandem/server"
 )
 
-// $TANDEM_TEST_STARTS changes the number of starts.
 func TestLongCopies_leaveNothingBehind(t *testing.T) {
-	testkit.Long(t)
-	starts, err := strconv.Atoi(cmp.Or(os.Getenv("TANDEM_TEST_STARTS"), "1000"))
-	noError(t, err)
+	starts := 100 * testkit.Long(t)
 	c := newCopies(t)
 	stays := start(t, c.cfg)
 	c.watch(stays)
 	const atOnce = 4
 	times := []time.Duration{c.comeAndGo(stays, atOnce)}
-	before := c.remains(stays)
+	before, sealedBefore := c.remains(stays), c.sealedBytes()
 	for n := atOnce; n < starts && !t.Failed(); n += atOnce {
 		times = append(times, c.comeAndGo(stays, atOnce))
 	}
+	half := len(times) / 2
+	median := func(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
+	t.Logf("%d starts at once took %v in the first half, and %v in the second", atOnce, median(times[:max(half, 1)]), median(times[half:]))
+	// The seals of a killed copy stay for a minute, and the next renewal removes them.
+	noError(t, sleep.For(t.Context(), time.Minute))
 	testkit.Retry(t, func() error {
+		if sealed := c.sealedBytes(); sealed > sealedBefore {
+			return fmt.Errorf("the shared rows have grown from %d to %d bytes", sealedBefore, sealed)
+		}
 		if after := c.remains(stays); after != before {
 			return fmt.Errorf("after %d starts:\n%s\nafter %d:\n%s", atOnce, before, starts, after)
 		}
 		return nil
 	})
-	half := len(times) / 2
-	median := func(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
-	t.Logf("%d starts at once took %v in the first half, and %v in the second; there remain:\n%s", atOnce, median(times[:max(half, 1)]), median(times[half:]), before)
+	t.Logf("there remain %d sealed bytes, and:\n%s", c.sealedBytes(), before)
+}
+
+func (c *copies) sealedBytes() int {
+	n, err := strconv.Atoi(pgtest.Exec(c.t, c.cfg.Database, "SELECT sum(length(sealed)) FROM tandem_shared"))
+	noError(c.t, err)
+	return n
 }
 
 // comeAndGo starts n copies, has them work, and stops every other in order. It kills the rest, and returns how long the
@@ -96,7 +103,7 @@ func (c *copies) remains(stays *server.Server) string {
 	return fmt.Sprintf("ledger: %d bytes\nmachines: %d\n", len(text), len(machines.Machines)) + pgtest.Exec(c.t, c.cfg.Database, `
 		SELECT concat_ws(E'\n',
 			'notes and cancels: ' || (SELECT count(*) FROM tandem_entries WHERE kind NOT IN ('run', 'event')),
-			'shared: ' || (SELECT count(*) || ' rows, ' || sum(length(sealed)) || ' bytes' FROM tandem_shared),
+			'shared: ' || (SELECT count(*) FROM tandem_shared),
 			'voter: ' || (SELECT count(*) FROM tandem_voter),
 			'accounts: ' || (SELECT count(*) FROM tandem_accounts),
 			'meta: ' || (SELECT cardinality(cluster) + cardinality(witnesses) FROM tandem_meta))`)
