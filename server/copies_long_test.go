@@ -27,14 +27,12 @@ func TestLongCopies_leaveNothingBehind(t *testing.T) {
 	stays := start(t, c.cfg)
 	c.watch(stays)
 	const atOnce = 4
-	times := []time.Duration{c.comeAndGo(stays, atOnce)}
+	c.comeAndGo(stays, atOnce)
 	before, sealedBefore := c.remains(stays), c.sealedBytes()
 	for n := atOnce; n < starts && !t.Failed(); n += atOnce {
-		times = append(times, c.comeAndGo(stays, atOnce))
+		c.comeAndGo(stays, atOnce)
 	}
-	half := len(times) / 2
-	median := func(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
-	t.Logf("%d starts at once took %v in the first half, and %v in the second", atOnce, median(times[:max(half, 1)]), median(times[half:]))
+	c.compareStarts(stays, atOnce)
 	// The seals of a killed copy stay for a minute, and the next renewal removes them.
 	noError(t, sleep.For(t.Context(), time.Minute))
 	testkit.Retry(t, func() error {
@@ -47,6 +45,19 @@ func TestLongCopies_leaveNothingBehind(t *testing.T) {
 		return nil
 	})
 	t.Logf("there remain %d sealed bytes, and:\n%s", c.sealedBytes(), before)
+}
+
+// compareStarts logs how long n starts take here and in a new cluster. The two take turns, so the load is the same.
+func (c *copies) compareStarts(stays *server.Server, n int) {
+	fresh := newCopies(c.t)
+	first := start(c.t, fresh.cfg)
+	var used, unused [7]time.Duration
+	for i := range used {
+		used[i], unused[i] = c.comeAndGo(stays, n), fresh.comeAndGo(first, n)
+	}
+	slices.Sort(used[:])
+	slices.Sort(unused[:])
+	c.t.Logf("%d starts at once take %v, and %v in a new cluster (medians)", n, used[len(used)/2], unused[len(unused)/2])
 }
 
 func (c *copies) sealedBytes() int {
