@@ -191,6 +191,7 @@ func New(cfg Config) *Gateway {
 	guard := &web.Guard{Where: "node", Tokens: g.cfg.Tokens, Needs: scopeOf, Defers: checksScopes, Insecure: g.cfg.Insecure, Origins: g.cfg.Origins, Open: g.cfg.Open}
 	guard.LocalOwners = g.cfg.LocalOwners
 	guard.Trouble, guard.Holds = g.cfg.Fitness.Trouble, g.holds
+	guard.OtherWorks = func() bool { return g.cfg.Fitness.Verdict().IsUnready }
 	guard.Standby = g.cfg.Standby
 	guard.Count = countResponses(g.cfg.Meters, mux)
 	routes := web.WithLinks(web.Traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })

@@ -31,6 +31,25 @@ func TestTrouble_refusesOnlyWhatAnotherServerCanDo(t *testing.T) {
 	w.expect(200, "", "GET /livez", "", mayLeave)
 }
 
+func TestTrouble_sendsAClientThatHasStayedAwayOnceAnotherServerWorks(t *testing.T) {
+	t.Parallel()
+	state := new(fitness.State)
+	w := newRegistered(t, Config{Fitness: state})
+	w.serveLender(pool.Config{Workers: 1}).borrow("")
+	const later = webcore.HeaderFailover + ": " + webcore.FailoverLater
+	verdict := cutOff()
+	state.Set(verdict)
+	w.expect(200, "42", "POST /v1/actors/math/double", "21", later)
+	waiting := w.open("/v1/actors/lender/lend", `""`, "Accept: "+web.Lines, later)
+
+	verdict.IsUnready = true
+	state.Set(verdict)
+	if f := waiting.nextEvent(); f.Problem == nil || !webcore.IsCannotServe(f.Problem) {
+		t.Errorf("the call that waits gets %+v", f)
+	}
+	w.expect(503, webcore.CodeCannotServe, "POST /v1/actors/math/double", "21", later)
+}
+
 func TestTrouble_endsWaitsButNoWork(t *testing.T) {
 	t.Parallel()
 	state := new(fitness.State)

@@ -280,7 +280,7 @@ type request struct {
 	header       http.Header
 	body         []byte
 	work         string // The id of the work that the request follows up on, if any.
-	mayLeave     bool   // See [webcore.HeaderFailover].
+	failover     string // The value of [webcore.HeaderFailover], or "".
 	isForAnyPart bool   // At the API port of a server, the request does not ask for the gateway.
 }
 
@@ -328,8 +328,8 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 		req.Header.Set(web.HeaderPart, web.PartGateway)
 	}
 	c.stamp.AddTo(req)
-	if r.mayLeave {
-		req.Header.Set(webcore.HeaderFailover, "true")
+	if r.failover != "" {
+		req.Header.Set(webcore.HeaderFailover, r.failover)
 	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)

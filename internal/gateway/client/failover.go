@@ -44,8 +44,9 @@ func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base
 		return resp, base, failure
 	}
 	all := c.gateways()
+	lastResort := "" // A server that has pointed to a better one, which this client may not reach.
 	c.failover.Do(ctx, &c.transport, all, func(try web.Try) web.Outcome {
-		r.mayLeave = try.MayLeave && !c.IsInProcess()
+		r.failover = c.failoverFor(try)
 		base = all[try.Server]
 		var err error
 		resp, err = c.sendTo(ctx, base, r) //nolint:bodyclose // The caller does.
@@ -54,17 +55,34 @@ func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base
 			failure = err
 			if try.MayLeave {
 				c.transport.CloseIdleConnections() // They may lead to the same server.
+			} else if r.failover != "" {
+				lastResort = base
 			}
 			return web.Refused
 		case !errors.As(err, new(unconnectedError)) || isCanceled(ctx):
-			failure = err
+			failure, lastResort = err, ""
 			return web.Final
 		case ctx.Err() != nil, try.Server == 0 && failure == nil:
 			failure = err
 		}
 		return web.Unreached
 	})
+	if lastResort != "" && ctx.Err() == nil {
+		r.failover, base = "", lastResort
+		resp, failure = c.sendTo(ctx, base, r)
+	}
 	return resp, base, failure
+}
+
+// failoverFor returns the value of [webcore.HeaderFailover] for a try, or "".
+func (c *Client) failoverFor(try web.Try) string {
+	switch {
+	case c.IsInProcess(), !try.MayLeave && try.Left == 1:
+		return ""
+	case try.MayLeave:
+		return "true"
+	}
+	return webcore.FailoverLater
 }
 
 func (c *Client) gateways() []string {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -65,6 +66,12 @@ func (f *fleet) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case strings.HasSuffix(r.URL.Path, "/proxy"):
 		w.WriteHeader(http.StatusRequestTimeout)
 		return
+	case strings.HasSuffix(r.URL.Path, "/trouble") && r.Header.Get(webcore.HeaderFailover) != "":
+		if r.Header.Get(webcore.HeaderFailover) == webcore.FailoverLater {
+			f.down = "b"
+		}
+		web.CannotServe(errors.New("it is cut off")).Write(w)
+		return
 	}
 	w.Header().Set("Content-Type", web.Frames)
 	w.Header().Set(headerContext, "id")
@@ -95,6 +102,19 @@ func TestClient_failsOverAndStaysWithTheGatewayThatAnswers(t *testing.T) {
 	err := f.Ping(t.Context())
 	if lost, ok := errors.AsType[*ConnectionError](err); !ok || lost.MayHaveArrived || !strings.Contains(err.Error(), "at a:") {
 		t.Errorf("without any gateway: %v", err)
+	}
+}
+
+func TestClient_returnsToAServerInTroubleIfItReachesNoBetterOne(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	s, err := f.Open(t.Context(), "x", job.Spec{Endpoint: "trouble"}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Close()
+	if f.down != "b" || !strings.HasPrefix(f.got[len(f.got)-1], "/a/") {
+		t.Errorf("the gateways got %q, and %q are down", f.got, f.down)
 	}
 }
 

@@ -60,6 +60,8 @@ type Guard struct {
 	Trouble func() error
 	Holds   func(r *http.Request) bool
 	Standby *Standby
+	// OtherWorks reports whether a server in trouble knows of one that works. It may be nil.
+	OtherWorks func() bool
 
 	crossOrigin http.CrossOriginProtection
 	refusals    refusalLog

@@ -36,7 +36,11 @@ func unchecked(why error) *Problem {
 	return Problemf(http.StatusServiceUnavailable, "state", "this server has failed: %v", why).WithHint(hintTrouble).WithRetry(1)
 }
 
-func mayLeave(r *http.Request) bool { return r.Header.Get(webcore.HeaderFailover) == "true" }
+// mayLeave reports whether the client of r would go elsewhere now, if this server is in trouble.
+func (g *Guard) mayLeave(r *http.Request) bool {
+	value := r.Header.Get(webcore.HeaderFailover)
+	return value == "true" || value == webcore.FailoverLater && g.OtherWorks != nil && g.OtherWorks()
+}
 
 // unreadable returns why the server can check no token, or nil. If the file is missing and the server is otherwise well,
 // its operator has revoked all tokens.
@@ -71,7 +75,7 @@ func (g *Guard) divert(w *safeWriter, r *http.Request) bool {
 		return false
 	}
 	w.Header().Set("Connection", "close") // Behind a load balancer, the next connection may lead to another server.
-	if !mayLeave(r) {
+	if !g.mayLeave(r) {
 		if !g.Open.Has(r) && g.Standby.forward(w, r, why) {
 			return true
 		}
@@ -89,16 +93,17 @@ func (g *Guard) divert(w *safeWriter, r *http.Request) bool {
 	return true
 }
 
-// MayLeave reports whether the request of ctx has passed a [Guard] with [webcore.HeaderFailover].
+// MayLeave reports whether the request of ctx has passed a [Guard], and its client would go elsewhere now.
 func MayLeave(ctx context.Context) bool {
 	a := admissionOf(ctx)
-	return a != nil && mayLeave(a.request)
+	return a != nil && a.guard.mayLeave(a.request)
 }
 
 // OnTrouble calls f once if the server gets into trouble, and the client of the request of ctx can go elsewhere. f must
 // not block. The caller calls stop, which waits for f.
 func OnTrouble(ctx context.Context, f func(why error)) (stop func()) {
-	if !MayLeave(ctx) {
+	a := admissionOf(ctx)
+	if a == nil || a.request.Header.Get(webcore.HeaderFailover) == "" {
 		return func() {}
 	}
 	var mu sync.Mutex // Guards timer, which is nil after stop.
@@ -111,7 +116,7 @@ func OnTrouble(ctx context.Context, f func(why error)) (stop func()) {
 		if timer == nil {
 			return
 		}
-		if why := admissionOf(ctx).guard.trouble(); why != nil {
+		if why := a.guard.trouble(); why != nil && MayLeave(ctx) {
 			f(why)
 			return
 		}
