@@ -19,7 +19,7 @@ var pythonLayers = []clientLayer{
 	{"base", "_background _data _errors _fork _io _logs _offline _options _order _parent _poll _preset _reason _retry _wire"},
 	{"values", "_classes _compare _digest _durations _earlier _frames _json _libraries _marks _own_json _plain _plan _raised _schema _sets _signature _tagged _values _walk _written"},
 	{"files", "_archive _decide _fetch _files _manifest _patterns"},
-	{"gateway", "_address _dial _gateway _http _job_gateway _outage _pin _route _saved _tls _token _trace"},
+	{"gateway", "_address _dial _gateway _http _job_gateway _learned _outage _pin _route _saved _tls _token _trace"},
 	{"jobs", "_attach _cancel _feeder _job _map _program _queued _schedules _scope _start _submit"},
 	{"client", "_blocking _client _io_asyncio _io_blocking _loop"},
 	{"apps", "_after _app _around _calls _claim _connection _cron _definition _docstring _endpoint _entity _function _handle _handler _kind"},
@@ -29,7 +29,7 @@ var pythonLayers = []clientLayer{
 var typeScriptLayers = []clientLayer{
 	{"base", "errors iterators json loss middleware offline page parent platform streams upload waiting"},
 	{"files", "changes decide folder manifest patterns tar"},
-	{"gateway", "connection frames gateway https outage pin route saved search token trace trust undici user"},
+	{"gateway", "connection frames gateway https learned outage pin route saved search token trace trust undici user"},
 	{"jobs", "batches find input job map programs queue repeat runs schedules start typed work"},
 	{"entry", "client disk index testing"},
 }

@@ -109,6 +109,25 @@ def test_a_client_learns_of_new_servers_from_an_answer(connect: Connect, gateway
     assert gateways.paths == ["/a/gateway/v1/actors/x/1", "/new/v1/actors/x/2", "/a/gateway/v1/actors/x/3"]
 
 
+@pytest.mark.parametrize(
+    ("change", "used"), [("", "/new"), ("login", "/later"), ("damage", "/retired"), ("read-only", "/retired")]
+)
+def test_the_next_client_has_the_latest_servers(connect: Connect, gateways: Gateways, change: str, used: str) -> None:
+    login = {**gateways.login, "any_name": True}
+    logins = save(a={**login, "stamp": "old", "gateways": [gateways.b.url + "/retired"]})
+    if change == "read-only":
+        logins.chmod(0o400)
+    connect(retry=0).call("x/1")
+    if change == "login":
+        save(a={**login, "stamp": "later", "gateways": [gateways.b.url + "/later"]})
+    if change == "damage":
+        (kept,) = logins.parent.glob("servers-*")
+        kept.write_bytes(kept.read_bytes()[:-2])
+    with refusing(gateways.a):
+        connect(retry=0).call("x/2")
+    assert gateways.paths[1:] == [used + "/v1/actors/x/2"]
+
+
 def test_a_client_leaves_a_server_in_trouble(connect: Connect, gateways: Gateways) -> None:
     gateways.is_in_trouble = lambda path: path.startswith("/a/")
     client = connect(retry=0)

@@ -162,7 +162,8 @@ export class Route implements Server {
   /** Takes the gateways that a server has sent. The named one stays, and so does the one that is in use. */
   #learn(response: Response): Response {
     const [stamp, ...urls] = response.headers.get("X-Tandem-Servers")?.split(" ") ?? [];
-    if (stamp) {
+    if (stamp && stamp !== this.#stamp) { // All requests that were under way get the same news.
+      this.saved?.keepServers([stamp, ...urls].join(" "));
       const known = (url: URL): Server | undefined => this.#servers.find((server) => server.url.href === url.href);
       const sent = httpsURLs(urls).map((url) => known(url) ?? this.#serverAt(url));
       [this.#stamp, this.#servers] = [stamp, [...new Set([...this.#servers.slice(0, 1), this, ...sent])]];

@@ -1,5 +1,6 @@
 // Finds a cluster in the files that `tandem local` and `tandem login` write. They have tokens: no error quotes them.
 
+import { Learned } from "./learned.js";
 import { builtin, hasBuiltins, isBrowser, variable } from "./platform.js";
 
 /** The gateway of a client. */
@@ -29,6 +30,10 @@ export interface Saved {
   further: URL[];
   /** Servers compare it with that of their own list. It is "" unless the cluster is one of servers. */
   stamp: string;
+  /** Where the client keeps a newer list. */
+  learned: Learned | undefined;
+  /** Saves the header X-Tandem-Servers of an answer, if the login is still saved. */
+  keepServers(servers: string): void;
   /** Whether it is a local cluster with keys. */
   hasKeys: boolean;
 }
@@ -169,11 +174,18 @@ function choiceOf(name: string, file: string, entry: unknown): Choice {
   const further = furtherOf(file, entry);
   const trust = needsCA ? { ca, anyName: entry.any_name === true, further } : { ca: "", anyName: false, further: [] };
   const stamp = trust.anyName ? (typeof entry.stamp === "string" && entry.stamp) || "0" : ""; // No list has "0".
-  const saved = { title, remedy, token, ...trust, stamp, hasKeys: !!entry.keys, readToken };
+  const learned = stamp && !isLocal ? new Learned(file, gateway, ca, stamp) : undefined;
+  const saved: Saved = {
+    title, remedy, token, ...trust, stamp, learned, hasKeys: !!entry.keys,
+    readToken: () => readAgain()?.token,
+    keepServers: (servers) => readAgain()?.learned?.write(servers),
+  };
+  const [newStamp, ...urls] = learned?.read() ?? [];
+  if (newStamp) [saved.stamp, saved.further] = [newStamp, httpsURLs(urls)];
 
-  function readToken(): string | undefined {
+  function readAgain(): Saved | undefined {
     const now = attempt(() => named(name, "the client"));
-    return now?.url.href === url?.href && now?.saved?.ca === saved.ca ? now.saved.token : undefined;
+    return now?.url.href === url?.href && now?.saved?.ca === saved.ca ? now.saved : undefined;
   }
 
   return { url, saved };

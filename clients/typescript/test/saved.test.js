@@ -8,7 +8,7 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { createServer } from "node:net";
 import { hostname, tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after, beforeEach, describe, test } from "node:test";
 import { rootCertificates } from "node:tls";
 import { inspect } from "node:util";
@@ -334,6 +334,24 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     }
     assert.deepEqual(paths, ["/a/gateway", "/b", "/a/gateway"].map((base) => base + "/v1/actors/x/y"));
   });
+
+  for (const change of ["nothing", "a newer login", "damage", "read-only logins"]) {
+    test(`the next client has the latest servers, after ${change}`, async (t) => {
+      const { down, a } = await servingTwo(t);
+      const login = { ...a, gateways: [], any_name: true };
+      const logins = save({ a: { ...login, stamp: "old" } });
+      if (change === "read-only logins") fs.chmodSync(logins, 0o400);
+      await new Client({ retry: 0 }).call("x/y");
+      if (change === "a newer login") save({ a: { ...login, stamp: "later" } });
+      if (change === "damage") {
+        const kept = join(dirname(logins), fs.readdirSync(dirname(logins)).find((name) => name.startsWith("servers-")));
+        fs.writeFileSync(kept, fs.readFileSync(kept).subarray(0, -1));
+      }
+      down.add("/a/gateway");
+      const call = new Client({ retry: 0 }).call("x/y");
+      await (change === "nothing" ? call : assert.rejects(call, { code: "connect" }));
+    });
+  }
 
   test("a client leaves a server in trouble", async (t) => {
     const { paths } = await servingTwo(t, (path) => path.startsWith("/a/"));

@@ -82,6 +82,8 @@ class _Target:
     def learn(self, servers: str) -> None:
         """Takes the gateways that a server has sent. The named one stays, and so does the one that is in use."""
         stamp, *urls = servers.split()
+        if self.saved and stamp != self.stamp:  # All requests that were under way get the same news.
+            self.saved.keep_servers(servers)
         known = {route.url: route for route in self.routes}
         sent = (known.get(address.url) or Route(address, self._trust) for address in https_addresses(urls))
         self.stamp, self.routes = stamp, list(dict.fromkeys([self.routes[0], self.route, *sent]))

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ._address import Address, parse_gateway
+from ._learned import Learned
 
 VERSION = 1
 LOCAL = "local"  # The name of the cluster of `tandem local`.
@@ -44,13 +45,25 @@ class Saved:
         self.further = _further(file, entry)
         # Servers compare it with that of their own list, which no stamp "0" matches.
         self.stamp = (_text(file, entry, "stamp") or "0") if self.any_name else ""
+        self._learned = Learned(file, gateway, self.ca, self.stamp) if self.stamp and not self.is_local else None
+        if self._learned and (words := self._learned.read()):
+            self.stamp, self.further = words[0], https_addresses(words[1:])
 
     def read_token(self) -> str:
         """Returns the token that is saved now. It raises ValueError unless that is for the same gateway."""
+        return self._read_again().token
+
+    def keep_servers(self, servers: str) -> None:
+        """Saves the header X-Tandem-Servers of an answer, if the login is still saved."""
+        with contextlib.suppress(ValueError):
+            if learned := self._read_again()._learned:
+                learned.write(servers)
+
+    def _read_again(self) -> Saved:
         now = _named(self.name, "the client")
         if (now.file, now.address, now.ca) != (self.file, self.address, self.ca):
             raise ValueError(f"{self.title} is another one now")
-        return now.token
+        return now
 
     def successor(self) -> Saved | None:
         """Returns the local cluster that runs in place of this one, if that has another address or authority."""
