@@ -44,7 +44,6 @@ func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base
 		return resp, base, failure
 	}
 	all := c.gateways()
-	lastResort := "" // A server that has pointed to a better one, which this client may not reach.
 	c.failover.Do(ctx, &c.transport, all, func(try web.Try) web.Outcome {
 		r.failover = c.failoverFor(try)
 		base = all[try.Server]
@@ -53,36 +52,34 @@ func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base
 		switch {
 		case webcore.IsCannotServe(err):
 			failure = err
-			if try.MayLeave {
+			if r.failover != "" {
 				c.transport.CloseIdleConnections() // They may lead to the same server.
-			} else if r.failover != "" {
-				lastResort = base
+			}
+			if r.failover == webcore.FailoverLater {
+				return web.SentOn
 			}
 			return web.Refused
 		case !errors.As(err, new(unconnectedError)) || isCanceled(ctx):
-			failure, lastResort = err, ""
+			failure = err
 			return web.Final
 		case ctx.Err() != nil, try.Server == 0 && failure == nil:
 			failure = err
 		}
 		return web.Unreached
 	})
-	if lastResort != "" && ctx.Err() == nil {
-		r.failover, base = "", lastResort
-		resp, failure = c.sendTo(ctx, base, r)
-	}
 	return resp, base, failure
 }
 
 // failoverFor returns the value of [webcore.HeaderFailover] for a try, or "".
 func (c *Client) failoverFor(try web.Try) string {
 	switch {
-	case c.IsInProcess(), !try.MayLeave && try.Left == 1:
-		return ""
+	case c.IsInProcess():
 	case try.MayLeave:
 		return "true"
+	case try.MayLeaveLater:
+		return webcore.FailoverLater
 	}
-	return webcore.FailoverLater
+	return ""
 }
 
 func (c *Client) gateways() []string {

@@ -28,8 +28,10 @@ const maxInTurn = 3
 // A Try says how to send a request once.
 type Try struct {
 	Server   int
-	MayLeave bool // The request has [webcore.HeaderFailover].
-	Left     int  // How many servers may still get it, with this one.
+	MayLeave bool // A server in trouble shall refuse the request.
+	// MayLeaveLater says that all servers have refused, so the request may have [webcore.FailoverLater].
+	MayLeaveLater bool
+	Left          int // How many servers may still get it, with this one.
 }
 
 // An Outcome says how a [Try] has ended.
@@ -40,37 +42,56 @@ const (
 	Final     Outcome = iota // The request must go to no other server.
 	Refused                  // The answer has [webcore.CodeCannotServe].
 	Unreached                // The server is away, and the request can safely go to another.
+	SentOn                   // As Refused, but the request had [webcore.FailoverLater]. So the server knows of one that works.
 )
 
 // A Failover chooses the server for the requests of a client. It is safe for concurrent use. The zero value begins with
 // the first server.
 type Failover struct {
-	First     atomic.Int32 // The server that a request tries first.
-	stayUntil atomic.Pointer[time.Time]
+	First atomic.Int32 // The server that a request tries first.
+	stay  atomic.Pointer[stay]
+}
+
+// A stay is the time for which a client looks for no better server.
+type stay struct {
+	until time.Time
+	// isFirm says that the client has been sent on in vain. It may be unable to reach the server that works.
+	isFirm bool
 }
 
 // Do calls try until its outcome is final, ctx is done, or no server is left. servers has their URLs. If all that run
 // refuse, it asks those to serve as well as they can, because calls work without a majority.
 func (f *Failover) Do(ctx context.Context, transport http.RoundTripper, servers []string, try func(Try) Outcome) {
+	s := f.stay.Load()
+	isStaying := s != nil && time.Now().Before(s.until)
+	isSentOn := f.search(ctx, transport, servers, try, !isStaying, isStaying && s.isFirm)
+	if isSentOn && ctx.Err() == nil {
+		// Only a whole search avoids the servers that are in trouble, too, and the trial of a backup.
+		f.stay.Store(nil)
+		f.search(ctx, transport, servers, try, true, true)
+	}
+}
+
+// search is Do, but ends if a server sends the request on. None does if the stay is firm.
+func (f *Failover) search(ctx context.Context, transport http.RoundTripper, servers []string, try func(Try) Outcome, mayLeave, isFirm bool) (isSentOn bool) {
 	var queue, refusers []int
 	first := int(f.First.Load())
 	for i := range servers {
 		queue = append(queue, (first+i)%len(servers))
 	}
-	begun, until := time.Now(), f.stayUntil.Load()
-	mayLeave := until == nil || !begun.Before(*until)
+	begun := time.Now()
 	for refusals, isSifted := 0, false; len(queue) > 0; {
 		server := queue[0]
-		outcome := try(Try{server, mayLeave, len(queue)})
-		if outcome == Final {
+		outcome := try(Try{server, mayLeave, !mayLeave && !isFirm, len(queue)})
+		if outcome == Final || outcome == SentOn {
 			if server != first || refusals > 0 { // Otherwise a slow request would undo the choice of a later one.
 				f.First.Store(int32(server))
 			}
-			return
+			return outcome == SentOn
 		}
 		f.First.CompareAndSwap(int32(server), int32((server+1)%len(servers)))
 		if ctx.Err() != nil {
-			return
+			return false
 		}
 		queue = queue[1:]
 		if outcome == Unreached && len(queue) > maxInTurn && !isSifted {
@@ -90,12 +111,13 @@ func (f *Failover) Do(ctx context.Context, transport http.RoundTripper, servers 
 		}
 		if len(queue) == 0 && mayLeave && refusals > 0 {
 			queue, mayLeave = slices.Clone(refusers), false
-			f.stayUntil.Store(new(time.Now().Add(min(stayFactor*time.Since(begun), maxStay))))
+			f.stay.Store(&stay{time.Now().Add(min(stayFactor*time.Since(begun), maxStay)), isFirm})
 		}
 	}
 	if len(refusers) > 0 { // The next request need not wait for a server that is away.
 		f.First.Store(int32(refusers[0]))
 	}
+	return false
 }
 
 // sift returns those of the servers in queue that answer soon. Server 0, which the user has named, stays in any case.

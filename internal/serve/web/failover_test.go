@@ -23,7 +23,18 @@ func (fleet) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // tries returns the servers that one request has tried, in upper case if it has asked to stay.
-func (servers fleet) tries(t *testing.T, f *Failover) (tried string) {
+func (servers fleet) tries(t *testing.T, f *Failover) string {
+	t.Helper()
+	return servers.triesWith(t, f, false)
+}
+
+// triesOnceOneWorks is tries, but the servers in trouble know of one that works.
+func (servers fleet) triesOnceOneWorks(t *testing.T, f *Failover) string {
+	t.Helper()
+	return servers.triesWith(t, f, true)
+}
+
+func (servers fleet) triesWith(t *testing.T, f *Failover, otherWorks bool) (tried string) {
 	t.Helper()
 	kinds := strings.Split(string(servers), "")
 	f.Do(t.Context(), servers, kinds, func(try Try) Outcome {
@@ -33,6 +44,9 @@ func (servers fleet) tries(t *testing.T, f *Failover) (tried string) {
 			kind = strings.ToUpper(kind)
 		}
 		tried += kind
+		if kind == "T" && try.MayLeaveLater && otherWorks {
+			return SentOn
+		}
 		return map[string]Outcome{"t": Refused, "r": Refused, "R": Refused, "s": Unreached, "S": Unreached}[kind]
 	})
 	return tried
@@ -59,6 +73,23 @@ func TestFailover_findsAServerThatWorksOrStays(t *testing.T) {
 			time.Sleep(maxStay)
 			if got = append(got, servers.tries(t, f)); !slices.Equal(got, want) {
 				t.Errorf("%s: tried %q, want %q", servers, got, want)
+			}
+		})
+	}
+}
+
+func TestFailover_searchesOnceMoreIfItIsSentOn(t *testing.T) {
+	t.Parallel()
+	for after, want := range map[fleet][]string{
+		"ttw": {"Tttw", "w"},     // The second server does not get the request unasked: it may be a trial.
+		"tss": {"TttttttT", "T"}, // The client cannot reach the one that works, and then stays.
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := new(Failover)
+			fleet("ttt").tries(t, f)
+			got := []string{after.triesOnceOneWorks(t, f), after.triesOnceOneWorks(t, f)}
+			if !slices.Equal(got, want) {
+				t.Errorf("%s: tried %q, want %q", after, got, want)
 			}
 		})
 	}
