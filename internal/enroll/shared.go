@@ -290,17 +290,21 @@ func (s *Service) KeepShared(ctx context.Context, host string) {
 // ledgerFor returns the stored ledger, to judge a token. A copy that has just started is not told of new tokens, so an
 // unknown one waits for [Service.KeepShared]. It causes no request to the database, because anybody can send one.
 func (s *State) ledgerFor(ctx context.Context, token string) (*Ledger, error) {
-	l, err := s.storedLedger()
-	if err != nil || !s.IsShared() || l.find(token) != nil {
-		return l, err
-	}
-	asked := time.Now()
-	for time.Since(asked) < 2*shareInterval && sleep.For(ctx, shareInterval/10) == nil {
-		if at := s.mirror.followed.Load(); at != nil && at.After(asked) {
-			return s.storedLedger()
+	for asked := time.Now(); ; {
+		isCurrent := !s.IsShared() || s.mirror.hasFollowedSince(asked)
+		if l, err := s.storedLedger(); err != nil || isCurrent || l.find(token) != nil {
+			return l, err
+		}
+		if time.Since(asked) >= 2*shareInterval || sleep.For(ctx, shareInterval/10) != nil {
+			return nil, webcore.Problemf(http.StatusServiceUnavailable, "database", "its database has not said whether the token is new").WithRetry(1)
 		}
 	}
-	return nil, webcore.Problemf(http.StatusServiceUnavailable, "database", "its database has not said whether the token is new").WithRetry(1)
+}
+
+// hasFollowedSince reports whether the directory has all that the vault had at t.
+func (m *mirror) hasFollowedSince(t time.Time) bool {
+	at := m.followed.Load()
+	return at != nil && at.After(t)
 }
 
 // Flush makes the directory of a copy without state and its vault alike.

@@ -112,6 +112,12 @@ func TestShared_E21_takesATokenThatAnotherCopyHasJustMade(t *testing.T) {
 		if p, ok := errors.AsType[*webcore.Problem](err); !ok || p.Status != http.StatusServiceUnavailable {
 			t.Errorf("a copy that has not read its database says %v", err)
 		}
+		early := a.mint(Join)
+		time.AfterFunc(shareInterval, func() { b.follow() }) // As a round that has begun before the request.
+		if must(b.State.ledgerFor(t.Context(), early)).find(early) == nil {
+			t.Error("the token that has arrived is unknown")
+		}
+		token = a.mint(Join)
 		b.Log = slog.New(slog.DiscardHandler)
 		time.AfterFunc(shareInterval, func() { b.KeepShared(t.Context(), "localhost") }) // The bubble waits for it.
 		if must(b.State.ledgerFor(t.Context(), token)).find(token) == nil {
