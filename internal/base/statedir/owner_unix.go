@@ -20,8 +20,8 @@ func giveToOwner(dir, path string) error {
 	return nil
 }
 
-// isOwn reports whether a file belongs to the user of this process.
-func isOwn(info os.FileInfo) bool {
+// belongsTo reports whether a file belongs to the user with that id.
+func belongsTo(info os.FileInfo, uid int) bool {
 	owner, ok := info.Sys().(*syscall.Stat_t)
-	return ok && int(owner.Uid) == os.Geteuid()
+	return ok && int(owner.Uid) == uid
 }

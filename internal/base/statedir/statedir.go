@@ -45,10 +45,23 @@ func MakePrivate(path string) error {
 	if err != nil {
 		return err
 	}
-	if !isOwn(info) {
+	if !belongsTo(info, os.Geteuid()) {
 		return fmt.Errorf("%s belongs to another user", path)
 	}
 	return os.Chmod(path, info.Mode().Perm()&0o700)
+}
+
+// MakePrivateFor creates a directory that only the user with that id can enter, which needs root. It refuses a link, and
+// a directory that another user has put at path.
+func MakePrivateFor(path string, uid int) error {
+	err := os.Mkdir(path, 0o700)
+	if err == nil {
+		return os.Lchown(path, uid, -1)
+	}
+	if info, statErr := os.Lstat(path); statErr == nil && info.IsDir() && belongsTo(info, uid) {
+		return nil
+	}
+	return err
 }
 
 // Mkdir creates a directory that only the owner of its parent can enter, even if root creates it.

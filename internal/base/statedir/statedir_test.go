@@ -113,3 +113,21 @@ func TestDir_installKeepsTheEarlierFile(t *testing.T) {
 		}
 	}
 }
+
+func TestMakePrivateFor_takesOnlyADirectoryOfThatUser(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give a directory to another user")
+	}
+	const uid = 12345
+	dir, link := filepath.Join(t.TempDir(), "dir"), filepath.Join(t.TempDir(), "link")
+	if err := errors.Join(MakePrivateFor(dir, uid), MakePrivateFor(dir, uid), os.Symlink(dir, link), os.Lchown(link, uid, -1)); err != nil {
+		t.Fatal(err)
+	}
+	if MakePrivateFor(dir, uid+1) == nil {
+		t.Error("it takes the directory of another user")
+	}
+	if MakePrivateFor(link, uid) == nil {
+		t.Error("it takes a link")
+	}
+}

@@ -3,7 +3,6 @@ package machine
 import (
 	"cmp"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -112,8 +111,8 @@ func (f *hideFlag) otherSecrets(own string) []string {
 		root, _ := server.ScratchRoot() // Without one, no copy of this user has keys here.
 		paths = append(paths, root)
 	}
-	if unit, err := user.Lookup(serverUnitUser); err == nil {
-		paths = append(paths, server.ScratchRootOf(unit.Uid))
+	if os.Geteuid() == 0 { // The jobs of other users cannot enter it.
+		paths = append(paths, server.ScratchRootOf(serverUnitUser))
 	}
 	given := cmp.Or(f.tokens.file, os.Getenv(f.tokens.variable+"_FILE"))
 	if file, err := filepath.EvalSymlinks(given); err == nil && given != "" { // A name like /dev/stdin may lead to no path.

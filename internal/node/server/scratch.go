@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -51,8 +52,19 @@ func ScratchRoot() (string, error) {
 	return "", usererr.Errorf(usererr.Failed, hint, "this copy has no place for its keys: %s", strings.Join(failures, "; "))
 }
 
-// ScratchRootOf returns where [ScratchRoot] usually is for the user with that id.
-func ScratchRootOf(uid string) string { return filepath.Join(sharedMemory, rootPrefix+uid) }
+// ScratchRootOf returns the usual [ScratchRoot] of another user, or "". It creates that if it is missing, because only
+// what exists can be hidden from jobs. It needs root.
+func ScratchRootOf(name string) string {
+	other, err := user.Lookup(name)
+	if err != nil {
+		return ""
+	}
+	root := filepath.Join(sharedMemory, rootPrefix+other.Uid)
+	if uid, err := strconv.Atoi(other.Uid); err != nil || statedir.MakePrivateFor(root, uid) != nil {
+		return "" // No copy of that user can have keys there.
+	}
+	return root
+}
 
 // A scratch is the directory of one copy.
 type scratch struct {
