@@ -107,7 +107,7 @@ func (s *Service) CheckPeers(ctx context.Context, p PeerList) error {
 	}
 	if err != nil && !s.hasLoggedDissent.Swap(true) {
 		// Log: A copy at one of the addresses of `--peers` has another secret, or the keys of another cluster. Correct
-		// the settings of the one that is wrong. If copies have made clusters of their own, keep one directory, and empty the others.
+		// the wrong settings, or if copies have made clusters of their own, keep one directory and empty the others.
 		s.Log.Warn("a peer differs from this copy", slog.String("error", err.Error()))
 	}
 	return nil

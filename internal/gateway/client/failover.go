@@ -74,12 +74,14 @@ func (c *Client) send(ctx context.Context, r request) (resp *http.Response, base
 func (c *Client) failoverFor(try web.Try) string {
 	switch {
 	case c.IsInProcess():
+		return ""
 	case try.MayLeave:
 		return "true"
 	case try.MayLeaveLater:
 		return webcore.FailoverLater
+	default:
+		return ""
 	}
-	return ""
 }
 
 func (c *Client) gateways() []string {

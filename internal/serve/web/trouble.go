@@ -39,7 +39,10 @@ func unchecked(why error) *Problem {
 // mayLeave reports whether the client of r would go elsewhere now, if this server is in trouble.
 func (g *Guard) mayLeave(r *http.Request) bool {
 	value := r.Header.Get(webcore.HeaderFailover)
-	return value == "true" || value == webcore.FailoverLater && g.OtherWorks != nil && g.OtherWorks()
+	if value == webcore.FailoverLater {
+		return g.OtherWorks != nil && g.OtherWorks()
+	}
+	return value == "true"
 }
 
 // unreadable returns why the server can check no token, or nil. If the file is missing and the server is otherwise well,
