@@ -1,6 +1,7 @@
 """How a client goes on with the further gateways of a saved cluster. These tests need no cluster."""
 
 import contextlib
+import hashlib
 import http.server
 import socket
 import threading
@@ -11,6 +12,7 @@ from support import Relay
 from test_saved import SECRET, Authority, Connect, save
 
 import tandem
+from tandem._saved import choose
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -31,7 +33,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return
         self.send_response(200)
         if self.headers["X-Tandem-Servers"] == "old":
-            self.send_header("X-Tandem-Servers", f"new {self.server.url}/plain {self.server.b.url}/new")
+            self.send_header("X-Tandem-Servers", " ".join(["new", *self.server.news]))
         self.send_header("Content-Type", "application/" + ("json" if "/contexts/" in path else "x-ndjson"))
         self.end_headers()
         if path.endswith("/stream"):
@@ -56,6 +58,7 @@ class Gateways(http.server.ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.a, self.b = (Relay(self.url, tls=authority[1]) for _ in range(2))
         self.login = {"gateway": self.a.url + "/a/gateway/", "token": SECRET, "ca": authority[0].read_text()}
+        self.news = [self.login["gateway"], self.url + "/plain", self.b.url + "/new"]
         save(a={**self.login, "gateways": [self.url + "/plain", self.b.url + "/b"]})
 
 
@@ -119,10 +122,12 @@ def test_the_next_client_has_the_latest_servers(connect: Connect, gateways: Gate
         logins.chmod(0o400)
     connect(retry=0).call("x/1")
     if change == "login":
-        save(a={**login, "stamp": "later", "gateways": [gateways.b.url + "/later"]})
+        save(a={**login, "stamp": "old", "gateways": [gateways.b.url + "/later"]})
     if change == "damage":
-        (kept,) = logins.parent.glob("servers-*")
+        digest = hashlib.sha256("{gateway}\n{ca}".format(**login).encode()).hexdigest()  # As in the command.
+        kept = logins.with_name("servers-" + digest[:16])
         kept.write_bytes(kept.read_bytes()[:-2])
+    assert [other.url for other in choose(None, None).further] == [gateways.b.url + used]
     with refusing(gateways.a):
         connect(retry=0).call("x/2")
     assert gateways.paths[1:] == [used + "/v1/actors/x/2"]

@@ -1,7 +1,8 @@
 // Keeps the servers of which a client has learned, for the next program with the same login.
 //
 // Only commands and the Go client change a login, under a lock. So the list has a file of its own beside the logins, with
-// one line: the stamp that the login had, and the header X-Tandem-Servers. The Python client uses the same file.
+// one line: a digest of the list that the login had, and the header X-Tandem-Servers. The Python client uses the same
+// file, and `tandem login` removes it.
 
 import { builtin } from "./platform.js";
 
@@ -9,23 +10,25 @@ import { builtin } from "./platform.js";
 export class Learned {
   readonly #logins: string;
   readonly #file: string;
-  /** That of the login's own list. */
-  readonly #stamp: string;
+  readonly #own: string;
 
-  constructor(logins: string, gateway: string, ca: string, stamp: string) {
+  /** own has the stamp and the URLs of the login's list, because release 0.6 saves no stamp. */
+  constructor(logins: string, gateway: string, ca: string, own: readonly string[]) {
     const path = builtin("node:path");
-    const digest = builtin("node:crypto").createHash("sha256").update(`${gateway}\n${ca}`).digest("hex");
     this.#logins = logins;
-    this.#file = path.join(path.dirname(logins), `servers-${digest.slice(0, 16)}`);
-    this.#stamp = stamp;
+    this.#file = path.join(path.dirname(logins), `servers-${digest([gateway, ca])}`);
+    this.#own = digest(own);
   }
 
-  /** Returns a stamp and URLs. It returns nothing if the file is damaged, or the login has a newer list. */
+  /**
+   * Returns a stamp and URLs. It returns nothing if the file is damaged, or the login has a newer list. The server that
+   * has answered goes last, because it is mostly the named one by another name.
+   */
   read(): string[] {
     try {
       const line = builtin("node:fs").readFileSync(this.#file, "utf8");
-      const [stamp, ...words] = /^[!-~]+( [!-~]+)+\n$/.test(line) ? line.trim().split(" ") : [];
-      return stamp === this.#stamp ? words : [];
+      const [own, stamp = "", ...urls] = /^[!-~]+( [!-~]+)+\n$/.test(line) ? line.trim().split(" ") : [];
+      return own === this.#own ? [stamp, ...urls.slice(1), ...urls.slice(0, 1)] : [];
     } catch {
       return [];
     }
@@ -38,10 +41,14 @@ export class Learned {
     try {
       const { mode, uid } = fs.statSync(this.#logins);
       if (!(mode & 0o200) || uid !== (globalThis.process.geteuid?.() ?? uid)) return;
-      fs.writeFileSync(temporary, `${this.#stamp} ${servers}\n`, { mode: 0o600 });
+      fs.writeFileSync(temporary, `${this.#own} ${servers}\n`, { mode: 0o600 });
       fs.renameSync(temporary, this.#file);
     } catch { // The request has worked, and this program knows the list.
       fs.rm(temporary, () => undefined);
     }
   }
+}
+
+function digest(lines: readonly string[]): string {
+  return builtin("node:crypto").createHash("sha256").update(lines.join("\n")).digest("hex").slice(0, 16);
 }

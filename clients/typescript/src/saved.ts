@@ -174,14 +174,15 @@ function choiceOf(name: string, file: string, entry: unknown): Choice {
   const further = furtherOf(file, entry);
   const trust = needsCA ? { ca, anyName: entry.any_name === true, further } : { ca: "", anyName: false, further: [] };
   const stamp = trust.anyName ? (typeof entry.stamp === "string" && entry.stamp) || "0" : ""; // No list has "0".
-  const learned = stamp && !isLocal ? new Learned(file, gateway, ca, stamp) : undefined;
+  const own = [stamp, ...(entry.gateways ?? []) as string[]];
+  const learned = stamp && !isLocal ? new Learned(file, gateway, ca, own) : undefined;
   const saved: Saved = {
     title, remedy, token, ...trust, stamp, learned, hasKeys: !!entry.keys,
     readToken: () => readAgain()?.token,
     keepServers: (servers) => readAgain()?.learned?.write(servers),
   };
   const [newStamp, ...urls] = learned?.read() ?? [];
-  if (newStamp) [saved.stamp, saved.further] = [newStamp, httpsURLs(urls)];
+  if (newStamp) [saved.stamp, saved.further] = [newStamp, httpsURLs(urls).filter(({ href }) => href !== url.href)];
 
   function readAgain(): Saved | undefined {
     const now = attempt(() => named(name, "the client"));

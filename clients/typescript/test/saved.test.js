@@ -274,7 +274,7 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
       paths.push(request.url.split("?")[0]);
       response.setHeader("Connection", "close");
       if (request.headers["x-tandem-servers"] === "old") {
-        response.setHeader("X-Tandem-Servers", `new ${a.gateways.join(" ")}`);
+        response.setHeader("X-Tandem-Servers", `new ${a.gateway} ${a.gateways.join(" ")}`);
       }
       if (request.headers["x-tandem-failover"] && isInTrouble(request.url)) {
         response.writeHead(503, { "Content-Type": "application/problem+json" });
@@ -344,12 +344,14 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
       await new Client({ retry: 0 }).call("x/y");
       if (change === "a newer login") save({ a: { ...login, stamp: "later" } });
       if (change === "damage") {
-        const kept = join(dirname(logins), fs.readdirSync(dirname(logins)).find((name) => name.startsWith("servers-")));
+        const digest = createHash("sha256").update(`${a.gateway}\n${ca}`).digest("hex"); // As in the command.
+        const kept = join(dirname(logins), `servers-${digest.slice(0, 16)}`);
         fs.writeFileSync(kept, fs.readFileSync(kept).subarray(0, -1));
       }
       down.add("/a/gateway");
       const call = new Client({ retry: 0 }).call("x/y");
       await (change === "nothing" ? call : assert.rejects(call, { code: "connect" }));
+      assert.equal(choose().saved.further.length, change === "nothing" ? 1 : 0);
     });
   }
 

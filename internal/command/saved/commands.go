@@ -80,7 +80,8 @@ The token stays valid; "tandem token revoke" on a server ends that.`,
 				if name = append(args, all.Current)[0]; name == "" {
 					return cli.Errorf(cli.NotFound, "see the names with: tandem clusters", "there is no current cluster")
 				}
-				_, err := all.Find(name)
+				c, err := all.Find(name)
+				c.ForgetLearned()
 				delete(all.Clusters, name)
 				if all.Current == name {
 					all.Current = ""

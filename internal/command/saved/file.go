@@ -28,6 +28,7 @@ func CheckName(name string) error {
 // Save saves c under name, and makes it the current cluster.
 func Save(name string, c logins.Cluster) error {
 	return logins.Update(func(all *logins.Saved) error {
+		c.ForgetLearned()
 		all.Clusters[name] = c
 		all.Current = name
 		return nil
@@ -38,6 +39,7 @@ func Save(name string, c logins.Cluster) error {
 // current one.
 func SaveAside(name string, c logins.Cluster) (isCurrent bool, err error) {
 	err = logins.Update(func(all *logins.Saved) error {
+		c.ForgetLearned()
 		all.Clusters[name] = c
 		if all.Current == "" {
 			all.Current = name

@@ -162,3 +162,20 @@ func TestMention_advisesARestoreOnlyIfNoServerAnswers(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginAndLogout_removeTheServersThatClientsHaveLearned(t *testing.T) {
+	newHome(t)
+	path, _ := logins.PathOf("servers-40de2b01b7cd37f1") // The SHA-256 of the gateway, a newline and the authority begins so.
+	for _, change := range []func(){
+		func() { _ = Save("c", logins.Cluster{Gateway: "https://a"}) },
+		func() { run(t, "logout a") },
+	} {
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		change()
+		if _, err := os.Stat(path); err == nil {
+			t.Error("the file stays")
+		}
+	}
+}

@@ -1,7 +1,8 @@
 """Keeps the servers of which a client has learned, for the next program with the same login.
 
 Only commands and the Go client change a login, under a lock. So the list has a file of its own beside the logins, with
-one line: the stamp that the login had, and the header X-Tandem-Servers. The TypeScript client uses the same file.
+one line: a digest of the list that the login had, and the header X-Tandem-Servers. The TypeScript client uses the same
+file, and `tandem login` removes it.
 """
 
 from __future__ import annotations
@@ -16,22 +17,23 @@ _LINE = re.compile(rb"[!-~]+( [!-~]+)+\n")
 
 
 class Learned:
-    """The file of one login. stamp is that of the login's own list."""
+    """The file of one login. own has the stamp and the URLs of the login's list, because release 0.6 saves no stamp."""
 
-    def __init__(self, logins: Path, gateway: str, ca: str, stamp: str) -> None:
-        import hashlib  # Clients without TLS do not load it.
-
-        digest = hashlib.sha256(f"{gateway}\n{ca}".encode(errors="replace")).hexdigest()
-        self._logins, self._file, self._stamp = logins, logins.with_name(f"servers-{digest[:16]}"), stamp
+    def __init__(self, logins: Path, gateway: str, ca: str, own: list[str]) -> None:
+        self._logins, self._own = logins, _digest(*own)
+        self._file = logins.with_name("servers-" + _digest(gateway, ca))
 
     def read(self) -> list[str]:
-        """Returns a stamp and URLs. It returns nothing if the file is damaged, or the login has a newer list."""
+        """Returns a stamp and URLs. It returns nothing if the file is damaged, or the login has a newer list.
+
+        The server that has answered goes last, because it is mostly the named one by another name.
+        """
         try:
             line = self._file.read_bytes()
         except OSError:
             return []
         words = line.decode().split() if _LINE.fullmatch(line) else []
-        return words[1:] if words[:1] == [self._stamp] else []
+        return words[1:2] + words[3:] + words[2:3] if words[:1] == [self._own] else []
 
     def write(self, servers: str) -> None:
         """Replaces the list, unless the logins are read-only, or belong to another user, as under sudo."""
@@ -40,8 +42,14 @@ class Learned:
             info = self._logins.stat()
             if info.st_mode & 0o200 and (sys.platform == "win32" or info.st_uid == os.geteuid()):
                 temporary.touch(0o600)
-                temporary.write_bytes(f"{self._stamp} {servers}\n".encode())
+                temporary.write_bytes(f"{self._own} {servers}\n".encode())
                 temporary.replace(self._file)
         except OSError:  # The request has worked, and this program knows the list.
             with contextlib.suppress(OSError):
                 temporary.unlink()
+
+
+def _digest(*lines: str) -> str:
+    import hashlib  # Clients without TLS do not load it.
+
+    return hashlib.sha256("\n".join(lines).encode(errors="replace")).hexdigest()[:16]

@@ -45,9 +45,11 @@ class Saved:
         self.further = _further(file, entry)
         # Servers compare it with that of their own list, which no stamp "0" matches.
         self.stamp = (_text(file, entry, "stamp") or "0") if self.any_name else ""
-        self._learned = Learned(file, gateway, self.ca, self.stamp) if self.stamp and not self.is_local else None
+        own = [self.stamp, *(entry.get("gateways") or [])]
+        self._learned = Learned(file, gateway, self.ca, own) if self.stamp and not self.is_local else None
         if self._learned and (words := self._learned.read()):
-            self.stamp, self.further = words[0], https_addresses(words[1:])
+            self.stamp = words[0]
+            self.further = [other for other in https_addresses(words[1:]) if other.url != self.address.url]
 
     def read_token(self) -> str:
         """Returns the token that is saved now. It raises ValueError unless that is for the same gateway."""
