@@ -117,12 +117,14 @@ func TestShared_E21_takesATokenThatAnotherCopyHasJustMade(t *testing.T) {
 		if must(b.State.ledgerFor(t.Context(), early)).find(early) == nil {
 			t.Error("the token that has arrived is unknown")
 		}
+		synctest.Wait()
 		token = a.mint(Join)
 		b.Log = slog.New(slog.DiscardHandler)
 		time.AfterFunc(shareInterval, func() { b.KeepShared(t.Context(), "localhost") }) // The bubble waits for it.
 		if must(b.State.ledgerFor(t.Context(), token)).find(token) == nil {
 			t.Error("the token is unknown")
 		}
+		synctest.Wait() // The round may still write files.
 	})
 }
 

@@ -56,7 +56,10 @@ func MakePrivate(path string) error {
 func MakePrivateFor(path string, uid int) error {
 	err := os.Mkdir(path, 0o700)
 	if err == nil {
-		return os.Lchown(path, uid, -1)
+		if err := os.Lchown(path, uid, -1); err != nil {
+			return errors.Join(err, os.Remove(path)) // Otherwise it would keep that user out.
+		}
+		return nil
 	}
 	if info, statErr := os.Lstat(path); statErr == nil && info.IsDir() && belongsTo(info, uid) {
 		return nil
