@@ -57,7 +57,7 @@ test-race: ## The same, but only in the packages where the detector can find som
 
 test-long: ## The long trials. TIMES multiplies their seeds and sizes; PKG picks packages; ARGS takes flags of go test.
 	status=0; for packages in $(if $(PKG),'$(PKG)',$(TURNS)); do \
-		TANDEM_TEST_LONG=$(TIMES) go test -run '^TestLong' -count 1 -vet=off -timeout $$((25 * $(TIMES)))m $$packages $(ARGS) || status=1; \
+		TANDEM_TEST_LONG=$(TIMES) go test -run '^TestLong' -count 1 -vet=off -timeout $$((35 * $(TIMES)))m $$packages $(ARGS) || status=1; \
 	done; exit $$status
 
 pictures: ## Pictures of all pages of the dashboard in bin/pictures, and the manual's.

@@ -61,9 +61,9 @@ func TestWeek(t *testing.T) {
 	w.live(weekRollback, weekTogether, weekRestart, weekField, weekCrash)
 }
 
+// TestLongWeek runs before the other trials. It judges how late reminders are, and they would starve it for many seconds.
 func TestLongWeek(t *testing.T) {
 	seeds := testkit.Long(t)
-	t.Parallel()
 	for i := range uint64(seeds) {
 		for store := range strings.SplitSeq(*weekStores, ",") {
 			t.Run(fmt.Sprintf("%s,seed=%d", store, *weekSeed+i), func(t *testing.T) {
