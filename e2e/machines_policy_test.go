@@ -45,11 +45,6 @@ func (s *soleServer) joinLine(flags ...string) []string {
 	return slices.Clip(append(strings.Fields(line)[1:], "--pool=sh=sh -c"))
 }
 
-func awaitJoin(machine *program) *program {
-	machine.prints(1, `"joined the cluster"`)
-	return machine
-}
-
 func TestLongCordon_holdsNewWorkAndOutlastsRestarts(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()

@@ -108,3 +108,8 @@ func (l *loneTandem) managesCopies() {
 	l.expect(0, ``, "backup", backup, "--with-keys")
 	l.expect(0, ``, "restore", backup, "--only=keys", "--state-dir", l.TempDir())
 }
+
+func awaitJoin(machine *program) *program {
+	machine.prints(1, `"joined the cluster"`)
+	return machine
+}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -49,7 +48,10 @@ func (s *Server) checkNeedsNoSecret(ctx context.Context) error {
 // or another cluster may take it first, and peers may start later.
 func (s *Server) awaitRefusal(ctx context.Context) error {
 	for sleep.For(ctx, refusalPause) == nil {
-		if err := cmp.Or(s.checkDatabase(ctx, s.service.State.Fingerprints()), s.checkPeers(ctx)); err != nil {
+		if err := s.checkDatabase(ctx, s.service.State.Fingerprints()); err != nil {
+			return err
+		}
+		if err := s.checkPeers(ctx); err != nil {
 			return err
 		}
 	}
