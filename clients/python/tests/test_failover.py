@@ -133,6 +133,15 @@ def test_the_next_client_has_the_latest_servers(connect: Connect, gateways: Gate
     assert gateways.paths[1:] == [used + "/v1/actors/x/2"]
 
 
+def test_a_client_writes_nothing_beside_the_logins_of_another_user(
+    connect: Connect, gateways: Gateways, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    logins = save(a={**gateways.login, "any_name": True, "stamp": "old"})
+    monkeypatch.setattr("os.geteuid", lambda: logins.stat().st_uid + 1)  # As under sudo.
+    connect(retry=0).call("x/1")
+    assert not list(logins.parent.glob("servers-*"))
+
+
 def test_a_client_leaves_a_server_in_trouble(connect: Connect, gateways: Gateways) -> None:
     gateways.is_in_trouble = lambda path: path.startswith("/a/")
     client = connect(retry=0)

@@ -335,12 +335,13 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     assert.deepEqual(paths, ["/a/gateway", "/b", "/a/gateway"].map((base) => base + "/v1/actors/x/y"));
   });
 
-  for (const change of ["nothing", "a newer login", "damage", "read-only logins"]) {
+  for (const change of ["nothing", "a newer login", "damage", "read-only logins", "sudo"]) {
     test(`the next client has the latest servers, after ${change}`, async (t) => {
       const { down, a } = await servingTwo(t);
       const login = { ...a, gateways: [], any_name: true };
       const logins = save({ a: { ...login, stamp: "old" } });
       if (change === "read-only logins") fs.chmodSync(logins, 0o400);
+      if (change === "sudo") t.mock.method(process, "geteuid", () => fs.statSync(logins).uid + 1);
       await new Client({ retry: 0 }).call("x/y");
       if (change === "a newer login") save({ a: { ...login, stamp: "later" } });
       if (change === "damage") {
