@@ -179,7 +179,9 @@ func TestShared_withoutTheDatabaseTermsEndAndComeBack(t *testing.T) {
 		f.change(func() { f.isCut["a"] = false })
 		held.Release("")
 		time.Sleep(time.Second)
-		if f.hold(f.client(), "x").Fence() <= held.Fence() || a.Check() != nil {
+		next := f.hold(f.client(), "x")
+		time.Sleep(2 * tickInterval) // The copy asks the voter by itself.
+		if next.Fence() <= held.Fence() || a.Check() != nil {
 			f.Errorf("the number has not risen, or the problem is %v", a.Check())
 		}
 		f.change(func() { f.isCut["a"] = true })
@@ -247,4 +249,16 @@ func TestRule27_aCopyHearsAnotherVoter(t *testing.T) {
 			f.Errorf("it still waits, or its problem is %v", a.Check())
 		}
 	})
+}
+
+func TestNews_asksAtOnceWhileTheVoterIsSilent(t *testing.T) {
+	t.Parallel()
+	var n news
+	n.hear(0, new(answer))
+	if n.isDue(tickInterval) {
+		t.Error("it asks again right after an answer")
+	}
+	if !n.isDue(rollTimeout) || !n.isDue(rollTimeout+tickInterval) {
+		t.Error("it pauses although the voter is silent")
+	}
 }

@@ -17,9 +17,10 @@ type news struct {
 // grants reports whether the voter grants new names, by its last answer.
 func (n *news) grants() bool { return n.last != nil && n.last.Wait == 0 }
 
-// isDue reports whether it is time to ask. While no name is granted, it always is, because a start may wait for that.
+// isDue reports whether it is time to ask. While the voter is silent or grants no name, it always is, because a start
+// may wait for that.
 func (n *news) isDue(now time.Duration) bool {
-	if n.grants() && now-n.asked < rollInterval {
+	if n.grants() && !n.isSilent() && now-n.asked < rollInterval {
 		return false
 	}
 	n.asked = now
