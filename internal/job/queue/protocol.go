@@ -42,7 +42,7 @@ const (
 )
 
 // Level is the version of the protocol that each answer states. It is 4 in release 0.6.0, 3 in 0.5.0, and zero before.
-const Level = 4
+const Level = 5
 
 // minLevel is the lowest level whose answers a client accepts. An older dispatcher ignores requests and options that it
 // does not know, and its answer would look like a success.

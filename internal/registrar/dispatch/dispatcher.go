@@ -89,6 +89,13 @@ type call struct {
 	shared  *Shared         // Nil unless it asks for the shared runs of its tree.
 }
 
+// send sends the answer of c, unless c was parked as a long poll.
+func (c *call) send(cfg *Config) {
+	if c.reply != "" {
+		cfg.answer(c.reply, c.answer)
+	}
+}
+
 // callsOf yields the calls whose requests are of the kind R, each with its request.
 func callsOf[R queue.Request](calls []*call) iter.Seq2[*call, R] {
 	return func(yield func(*call, R) bool) {

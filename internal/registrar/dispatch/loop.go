@@ -326,10 +326,7 @@ func (s *queueState) handle(c *call) {
 // instead of a few.
 func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
 	for _, c := range calls {
-		// A call that was parked as a long poll has no reply address here.
-		if c.reply != "" {
-			s.cfg.answer(c.reply, c.answer)
-		}
+		c.send(s.cfg)
 	}
 	s.readers.wake(isMaintenanceDue)
 	// This adds offers of ready runs to the notices, so it must precede their sending.
