@@ -157,11 +157,10 @@ func (r *reply) resultOf(end *job.End) (value.JSON, error) {
 	return gojson.AsBefore(text), err
 }
 
-// describeFor is [api.Describe] for the client of a request with the headers h. A result without plain JSON must not
-// hide the state of its run. It counts as gone, so that no client takes it for null.
-func describeFor(ctx context.Context, h http.Header, n *cluster.Node, end runs.End) (state RunState, err error) {
-	state = api.Describe(ctx, n, end)
-	state.Result, err = answersFor(ctx, h, n, end.Run).convert(state.Result)
+// convertResult returns state with its result as the client of a request with the headers h reads it. A result without
+// plain JSON must not hide the state of its run. It counts as gone, so that no client takes it for null.
+func convertResult(ctx context.Context, h http.Header, n *cluster.Node, state RunState) (_ RunState, err error) {
+	state.Result, err = answersFor(ctx, h, n, state.Run).convert(state.Result)
 	if p, ok := errors.AsType[*web.Problem](err); ok && p.Code == api.CodeNoPlain {
 		state.ResultGone, state.NoPlain = true, p.Detail+"; "+p.Hint
 		return state, nil

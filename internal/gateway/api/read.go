@@ -71,6 +71,11 @@ func StateOf(run journal.Run) RunState { return RunState{API: apiVersion, Run: r
 
 // Describe returns the document for a run that is in the state end, with all that the client of ctx may read.
 func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
+	return DescribeRecorded(ctx, n, end, nil)
+}
+
+// DescribeRecorded is [Describe] for a caller that has the record of the run. If that is nil, it asks the history.
+func DescribeRecorded(ctx context.Context, n *cluster.Node, end runs.End, record *journal.RunRecord) RunState {
 	state := StateOf(end.Run)
 	state.Waits = runs.Client{Node: n}.WhyQueued(ctx, end.Run)
 	ctx, stop := context.WithTimeout(ctx, argumentsTimeout)
@@ -81,12 +86,15 @@ func Describe(ctx context.Context, n *cluster.Node, end runs.End) RunState {
 	if !viewer.Of(ctx).Reads(end.Run.By) {
 		return state
 	}
-	record, _ := runs.Client{Node: n}.Record(ctx, end.Run) // Without a registrar, the answer lacks the arguments.
+	if record == nil {
+		found, _ := runs.Client{Node: n}.Record(ctx, end.Run) // Without a registrar, the answer lacks the arguments.
+		record = &found
+	}
 	state.Summary = record.Run.Summary
 	state.Result = end.Result
 	state.ResultGone = end.NoResult
 	if end.Source == "" && end.Stack == "" { // Its node may not have answered.
-		end = runs.RecordedEnd(end.Run, &record)
+		end = runs.RecordedEnd(end.Run, record)
 	}
 	if state.Error = end.Failure(); state.Error == nil {
 		state.Stack = end.Stack
@@ -216,6 +224,20 @@ func Find(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (j
 // Poll is [Find] for a client that wants only the state and the result. See [runs.Client.Poll].
 func Poll(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (journal.Run, error) {
 	return find(ctx, ClientFor(ctx, n).Poll, id, others)
+}
+
+// AwaitEnd is [runs.Client.AwaitEnd] for the client of ctx. It returns nil unless [Find] would return the run.
+func AwaitEnd(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (record *journal.RunRecord) {
+	_, err := find(ctx, func(ctx context.Context, id string) (journal.Run, error) {
+		if record = ClientFor(ctx, n).AwaitEnd(ctx, id); record == nil {
+			return journal.Run{}, cluster.ErrNotFound
+		}
+		return record.Run, nil
+	}, id, others)
+	if err != nil {
+		return nil
+	}
+	return record
 }
 
 // FindWithCalls returns the run or failed call with that id, if the client owns it or has the scope others.

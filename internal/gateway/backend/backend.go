@@ -37,8 +37,9 @@ type Backend struct {
 	Local   Local // Nil unless Gateway is in this process.
 }
 
-// A Local is a gateway in this process, which queues runs without HTTP.
+// A Local is a gateway in this process, which queues and awaits runs without HTTP.
 type Local interface {
+	Await(ctx context.Context, r api.Wait) (api.RunState, error)
 	Queue(ctx context.Context, r api.NewRun) (journal.Run, error)
 }
 
@@ -52,7 +53,7 @@ type try struct {
 // Try implements [runapi.Backend].
 func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	t := &try{r, b.Gateway, b.Local}
-	if r.Op != runapi.Queue || b.Local == nil { // Only that needs no HTTP.
+	if t.needsHTTP() {
 		ctx = client.WithHeader(api.WithSender(ctx, r.Sender), t.header(ctx))
 	}
 	if r.Op != runapi.Call && r.Op != runapi.Cancel { // These last as long as the work, which the gateway limits.
@@ -65,6 +66,12 @@ func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 		a.Failure = t.failureOf(err)
 	}
 	return a
+}
+
+// needsHTTP reports whether the request may use the gateway's client. A wait for a program reads its output.
+func (t *try) needsHTTP() bool {
+	isLocal := t.Op == runapi.Queue || t.Op == runapi.Wait && !t.IsProgram
+	return t.local == nil || !isLocal
 }
 
 // Check returns why a Backend would refuse a new run or schedule without asking a gateway, or nil.
@@ -117,10 +124,7 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 
 // header returns the user, the format that it reads, the type, the key and the trace of the request.
 func (t *try) header(ctx context.Context) http.Header {
-	h := http.Header{web.HeaderFor: {t.User}, api.HeaderReads: {tagged.FormatPlain}}
-	if t.IsEarlier {
-		h.Set(api.HeaderReads, api.ReadsEarlier)
-	}
+	h := http.Header{web.HeaderFor: {t.User}, api.HeaderReads: {t.reads()}}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
 	if h["Traceparent"] != nil && h["Tracestate"] == nil {
 		h["Tracestate"] = nil // That of the process belongs to another trace.
@@ -139,6 +143,14 @@ func (t *try) header(ctx context.Context) http.Header {
 		h.Set("Idempotency-Key", key)
 	}
 	return h
+}
+
+// reads returns the format in which the sender wants results.
+func (t *try) reads() string {
+	if t.IsEarlier {
+		return api.ReadsEarlier
+	}
+	return tagged.FormatPlain
 }
 
 // key returns the idempotency key as a header can hold it. Plain keys stay as they are, so that other clients can repeat them.

@@ -91,8 +91,16 @@ func (t *try) find(ctx context.Context) (a runapi.Answer, err error) {
 	return runapi.Answer{Run: run.ID, Runs: []runapi.Run{plainRun(run)}}, nil
 }
 
+// awaitState returns the state of the run when that has ended, or the time of this try is up.
+func (t *try) awaitState(ctx context.Context) (api.RunState, error) {
+	if t.local != nil {
+		return t.local.Await(ctx, api.Wait{Sender: t.Sender, Run: t.Run, For: t.Poll, Reads: t.reads()})
+	}
+	return t.gw.Await(ctx, t.Run, t.Poll, false)
+}
+
 func (t *try) wait(ctx context.Context) (a runapi.Answer, err error) {
-	state, err := t.gw.Await(ctx, t.Run, t.Poll, false)
+	state, err := t.awaitState(ctx)
 	if err != nil || !state.IsOver() {
 		return runapi.Answer{IsOpen: true}, err
 	}

@@ -65,6 +65,8 @@ type Answer struct {
 
 	IsGatewayAway bool `cbor:"30,keyasint,omitempty"` // After an Await of no run: no live node has the name of its Gateway.
 
+	End *journal.RunRecord `cbor:"32,keyasint,omitempty"` // After an Await with ForEnd; see [WholeEnd].
+
 	Assigned []Assignment `cbor:"7,keyasint,omitempty"`
 	Left     []int        `cbor:"8,keyasint,omitempty"`  // For each Want, roughly how many more runs could begin now.
 	Unbegun  []Return     `cbor:"14,keyasint,omitempty"` // As in a [Notice], if the node is unsure.
@@ -333,23 +335,6 @@ type Selection struct {
 	Owner string        `cbor:"3,keyasint,omitempty"` // See [journal.IsOwnedBy].
 	Actor string        `cbor:"4,keyasint,omitempty"`
 }
-
-// An Await is answered when a run no longer waits. After a few seconds, it gets an answer without a run.
-type Await struct {
-	Run      identity.UUID `cbor:"1,keyasint"`
-	Attached bool          `cbor:"2,keyasint,omitempty"` // The sender counts as a reader meanwhile.
-	Gateway  string        `cbor:"3,keyasint,omitempty"` // The name of the node that serves the reader, unless that is a node itself.
-	Left     Leaving       `cbor:"4,keyasint,omitempty"` // If not zero, the gateway reports that the reader has left.
-}
-
-// A Leaving says how a client has left its gateway.
-type Leaving int
-
-// The values of a [Leaving].
-const (
-	Disconnected Leaving = iota + 1
-	Vanished             // Its machine has stopped answering.
-)
 
 // A BatchChange changes a batch that has open runs. With neither Limit nor Paused, it only asks for its state.
 type BatchChange struct {

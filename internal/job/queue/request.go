@@ -68,6 +68,8 @@ func IsSample(r Request) bool {
 		return true
 	case StatusQuery:
 		return r.IsSample
+	case *Await: // A stored end is final, and the other answers promise nothing.
+		return r.ForEnd
 	}
 	return false
 }

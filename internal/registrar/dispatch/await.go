@@ -6,14 +6,15 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 // maxParked is how many Await requests wait at a time. Further ones are answered at once.
 const maxParked = 32 << 10
 
-// A readerTable has the clients that wait for runs to begin. It also finds the runs that need such a client, and have
-// been without one for too long.
+// A readerTable has the clients that wait for runs to begin or end. It also finds the runs that need such a client, and
+// have been without one for too long.
 type readerTable struct {
 	cfg   *Config
 	round *round
@@ -21,6 +22,7 @@ type readerTable struct {
 	parked map[identity.UUID][]reader
 	count  int
 	due    map[identity.UUID]*readerTimeout // For each run that needs a reader.
+	ended  []identity.UUID                  // The runs with parked readers that their nodes have ended since the last wake.
 }
 
 // newReaderTable returns an empty table of the clients that wait for queued runs to start.
@@ -34,8 +36,9 @@ func newReaderTable(cfg *Config, rd *round) *readerTable {
 
 // A reader is an Await that has not been answered.
 type reader struct {
-	reply string
-	until time.Time
+	reply  string
+	until  time.Time
+	forEnd bool
 }
 
 // await handles a long poll for the start of a run. If the run is still queued, the call is parked until that changes
@@ -53,6 +56,10 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 		c.answer.IsGatewayAway = r.Gateway != "" && !rt.liveNames().isAlive[r.Gateway]
 		return
 	}
+	if r.ForEnd {
+		rt.awaitEnd(c, r, e)
+		return
+	}
 	c.answer.Run = publicRun(e)
 	if !isQueued(e) {
 		return
@@ -65,38 +72,94 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 		until = rt.round.now.Add(min(d/2, maintainEvery))
 		rt.attend(e, r, until)
 	}
-	if rt.count < maxParked && r.Left == 0 {
-		rt.parked[id] = append(rt.parked[id], reader{c.reply, until})
+	if r.Left == 0 {
+		rt.park(c, r, until)
+	}
+}
+
+// awaitEnd handles a long poll for the end of the run e. The client of a long run is sent to the node, where it needs no
+// polls, and learns the end even while there is no dispatcher.
+func (rt *readerTable) awaitEnd(c *call, r *queue.Await, e *store.Entry) {
+	run := &e.Record.Run
+	isLong := run.State != journal.RunQueued && rt.round.now.Sub(run.Begun) >= queue.Park
+	switch {
+	case !run.Stored, r.Owner != "" && !journal.IsOwnedBy(run.By, r.Owner):
+		return
+	case !e.IsOpen():
+		c.answer.End = wholeEnd(e)
+	case isLong:
+		return
+	case r.Left != 0:
+		c.answer.More = true
+	default:
+		rt.park(c, r, rt.round.now.Add(queue.Park))
+	}
+}
+
+// wholeEnd returns the end of the run e for an answer, or nil unless its node has reported all of it. e may be nil.
+func wholeEnd(e *store.Entry) *journal.RunRecord {
+	if e == nil || e.IsOpen() || e.Verdict != 0 {
+		return nil
+	}
+	if e.Source != store.FromReport || e.Record.Run.Begun.IsZero() {
+		return nil
+	}
+	return queue.WholeEnd(e.Record)
+}
+
+// park holds back the answer to c, unless too many wait.
+func (rt *readerTable) park(c *call, r *queue.Await, until time.Time) {
+	if rt.count < maxParked {
+		rt.parked[r.Run] = append(rt.parked[r.Run], reader{c.reply, until, r.ForEnd})
 		rt.count++
 		c.reply = ""
 	}
 }
 
-// wake answers the long polls for the runs that stopped waiting in the dispatcher's current transaction. If the
-// periodic maintenance is due, it also answers the polls that timed out. Their answer has no run, so their clients ask
-// again.
+// noteEnd records that the attempt to which the run was assigned is over, and that no other follows.
+func (rt *readerTable) noteEnd(run identity.UUID) {
+	if len(rt.parked[run]) > 0 {
+		rt.ended = append(rt.ended, run)
+	}
+}
+
+// wake answers the long polls for the runs that have begun or ended in the round, which is committed. If the periodic
+// maintenance is due, it also answers the polls that timed out, so that their clients ask again.
 func (rt *readerTable) wake(isMaintenanceDue bool) {
+	waitsForEnd := func(r reader) bool { return r.forEnd }
+	for _, id := range rt.ended {
+		rt.answer(id, queue.Answer{End: wholeEnd(rt.round.runAt(id))}, waitsForEnd)
+	}
+	rt.ended = nil
 	for id, e := range rt.round.writes {
-		if len(rt.parked[id]) > 0 && !e.IsWaiting() {
-			rt.answer(id, publicRun(e), func(reader) bool { return true })
+		if len(rt.parked[id]) == 0 || e.IsWaiting() {
+			continue
+		}
+		if slices.ContainsFunc(rt.parked[id], func(r reader) bool { return !r.forEnd }) {
+			rt.answer(id, queue.Answer{Run: publicRun(e)}, func(r reader) bool { return !r.forEnd })
+		}
+		// The run has ended in the queue, or this is the report of a node that no longer has it, which the store may reject.
+		if !e.IsOpen() {
+			rt.answer(id, queue.Answer{}, waitsForEnd)
 		}
 	}
 	if !isMaintenanceDue {
 		return
 	}
 	for id := range rt.parked {
-		rt.answer(id, nil, func(r reader) bool { return !rt.round.now.Before(r.until) })
+		for _, forEnd := range []bool{false, true} {
+			rt.answer(id, queue.Answer{More: forEnd}, func(r reader) bool { return r.forEnd == forEnd && rt.round.hasCome(r.until) })
+		}
 	}
 }
 
-// answer replies with run to those parked long polls for id that isReady selects, and removes them. A nil run tells the
-// client to poll again.
-func (rt *readerTable) answer(id identity.UUID, run *journal.Run, isReady func(reader) bool) {
+// answer sends a to those parked long polls for id that isReady selects, and removes them.
+func (rt *readerTable) answer(id identity.UUID, a queue.Answer, isReady func(reader) bool) {
 	rt.parked[id] = slices.DeleteFunc(rt.parked[id], func(r reader) bool {
 		if !isReady(r) {
 			return false
 		}
-		rt.cfg.answer(r.reply, queue.Answer{Run: run})
+		rt.cfg.answer(r.reply, a)
 		rt.count--
 		return true
 	})

@@ -6,12 +6,20 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // awaits asks to be told when the run id stops waiting. The result returns the answer, or nil if there is none yet.
-func (w *world) awaits(id identity.UUID) func() *queue.Answer {
+func (w *world) awaits(id identity.UUID) func() *queue.Answer { return w.polls(&queue.Await{Run: id}) }
+
+// awaitsEnd is like awaits for the end of the run.
+func (w *world) awaitsEnd(id identity.UUID) func() *queue.Answer {
+	return w.polls(&queue.Await{Run: id, ForEnd: true})
+}
+
+func (w *world) polls(r *queue.Await) func() *queue.Answer {
 	reply := identity.New().String()
-	w.step([]*call{{request: &queue.Await{Run: id}, sent: time.Now(), reply: reply}}, false)
+	w.step([]*call{{request: r, sent: time.Now(), reply: reply}}, false)
 	return func() (a *queue.Answer) {
 		if data := w.sent[reply]; data != nil {
 			w.check(queue.Unmarshal(data, &a))
@@ -50,5 +58,105 @@ func TestAwait_isAnsweredWithoutARunWhenItsTimeIsUp(t *testing.T) {
 func TestAwait_refusesAnUnknownRun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.expect(queue.Unknown, &queue.Await{Run: identity.New()})
+	})
+}
+
+// returns42 returns the report that the run r has begun, and has returned 42.
+func (w *world) returns42(r journal.Run) *queue.Exchange {
+	x := w.ends(r, journal.RunOK)
+	x.Ended[0].Run.Begun, x.Ended[0].Result, x.Ended[0].NoArgs = time.Now(), []byte("42"), false
+	return x
+}
+
+// wantSentOn checks that a reader is told to look for the end elsewhere.
+func (w *world) wantSentOn(when string, got *queue.Answer) {
+	w.Helper()
+	if got == nil || got.End != nil || got.More {
+		w.Errorf("%s, the reader gets %+v, want an empty answer", when, got)
+	}
+}
+
+func TestQ38_theCommitOfAnEndAnswersItsReaders(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add()
+		first, forBegin := w.awaitsEnd(id), w.awaits(id)
+		run := w.takes(a, id)[0]
+		second := w.awaitsEnd(id)
+		if first() != nil || second() != nil || forBegin() == nil {
+			w.Fatalf("before the end, the readers get %+v, %+v and %+v", first(), second(), forBegin())
+		}
+		w.ask(w.returns42(run))
+		for i, got := range []*queue.Answer{first(), second(), w.awaitsEnd(id)()} {
+			if got == nil || got.End == nil || string(got.End.Result) != "42" {
+				w.Errorf("reader %d gets %+v, want the result", i, got)
+			}
+		}
+	})
+}
+
+func TestQ38_anEndThatLacksSomethingIsNotGiven(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		for lack, change := range map[string]func(*journal.RunRecord){
+			"a partial report": func(r *journal.RunRecord) { r.Partial = true },
+			"a private run":    func(r *journal.RunRecord) { r.NoArgs = true },
+			"a dropped result": func(r *journal.RunRecord) { r.NoResult = true },
+			"a large result":   func(r *journal.RunRecord) { r.Result = make([]byte, journal.MaxRecordResult) },
+			"dropped output":   func(r *journal.RunRecord) { r.Frames = 1 },
+			"cut output":       func(r *journal.RunRecord) { r.Cut = true },
+		} {
+			id := w.add()
+			answer, x := w.awaitsEnd(id), w.returns42(w.takes(a, id)[0])
+			change(&x.Ended[0])
+			w.ask(x)
+			w.wantSentOn("with "+lack, answer())
+			w.wantSentOn("after "+lack, w.awaitsEnd(id)())
+		}
+	})
+}
+
+func TestQ38_theReportOfAnotherNodeIsNoEnd(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b, id := w.join("a", "job"), w.join("b", "job"), w.add()
+		answer, x := w.awaitsEnd(id), w.returns42(w.takes(a, id)[0])
+		x.Node = b.Node
+		w.ask(x)
+		w.wantSentOn("after the report", answer())
+	})
+}
+
+func TestQ38_everyEndWakesItsReaders(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, canceled := w.join("a", "job"), w.add()
+		answer := w.awaitsEnd(canceled)
+		w.ask(cancels(canceled))
+		w.wantSentOn("after a cancel in the queue", answer())
+
+		id := w.add()
+		answer = w.awaitsEnd(id)
+		w.put(w.report(w.takes(a, id)[0], journal.RunOK))
+		w.live(maintainEvery)
+		w.wantSentOn("after an end without an exchange", answer())
+	})
+}
+
+func TestQ38_onlyTheOwnerOfAShortRunWaitsHere(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add()
+		owner := w.entries[id].Record.Run.By
+		w.wantSentOn("for another owner", w.polls(&queue.Await{Run: id, ForEnd: true, Owner: owner + "2"})())
+		atOnce := w.polls(&queue.Await{Run: id, ForEnd: true, Owner: owner, Left: queue.Disconnected})()
+		later := w.polls(&queue.Await{Run: id, ForEnd: true, Owner: owner})
+		running := w.report(w.takes(a, id)[0], journal.RunRunning)
+		running.Record.Run.Begun = time.Now()
+		w.put(running)
+		w.live(queue.Park)
+		if got := later(); atOnce == nil || got == nil {
+			w.Fatalf("the owner gets %+v and %+v, want answers", atOnce, got)
+		}
+		if !atOnce.More || !later().More {
+			w.Errorf("the owner gets %+v and %+v, want to ask again", atOnce, later())
+		}
+		w.wantSentOn("for a long run", w.awaitsEnd(id)())
 	})
 }

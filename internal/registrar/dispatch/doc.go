@@ -26,7 +26,7 @@
 //	take, assign                     choose the next run of the subqueue, and assign it to that node
 //	consumer.startAssigned           notes the run on disk, gives its pool the deadlines, and does the job
 //	consumer.addEnd, applyReports    commit the end in the node's next exchange, which can bring the next run
-//	Manager.stateForClient           gives a client the end once it is stored
+//	readerTable.wake                 gives a waiting client the end; Manager.stateForClient does that on the node
 //
 // Only its node or that node's successor returns an assigned run, and only if the work has not begun. So no attempt
 // begins twice. After a restore, some failovers of a database or the loss of most files, a waiting run may have run
@@ -123,6 +123,8 @@
 //	Q37 A result that is too large for its record is kept if its node offers it while a step
 //	    waits for it, there is room, and all servers know such copies. It stays until all
 //	    such steps have ended. Copies take none of the room for runs.
+//	Q38 The commit of a final end answers the clients that wait for it. They get the end
+//	    only if it is the whole report of the run's node. Others are sent to that node.
 //
 // Schedules have these rules:
 //
@@ -170,7 +172,7 @@
 //	codeTable        deploy_codes.go  which code the actors run, and have lately run
 //	prefetchTable    node_prefetch.go  the runs that wait at nodes for workers
 //	batchTable       batches.go     pauses, limits and sizes of batches
-//	readerTable      await.go       clients that wait for a run to begin; unattended.go notices when they leave
+//	readerTable      await.go       clients that wait for a run to begin or end; unattended.go notices when they leave
 //	alarmTable       alarms.go      delays and expiries
 //	waitTable        waits*.go      runs that wait for a run, a batch or a tree, and cycles among them
 //	treeTable        tree.go        the ancestors of new runs; link.go stores which runs trees and batches share

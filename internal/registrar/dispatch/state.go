@@ -46,7 +46,7 @@ type queueState struct {
 	parts     *partTable       // Pieces of large requests.
 	results   *resultTable     // Large results for which steps wait.
 	schedules *scheduleTable   // Runs that are queued at regular times.
-	readers   *readerTable     // Clients that wait for runs to begin.
+	readers   *readerTable     // Clients that wait for runs to begin or end.
 	alarms    *alarmTable      // Delays and expiries.
 	assigned  *assignmentTable // The runs that nodes have.
 	losses    *lossMonitor     // Leases and silent nodes.

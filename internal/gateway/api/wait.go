@@ -1,0 +1,16 @@
+package api
+
+import (
+	"time"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+)
+
+// A Wait is the request of a Go program for the end of a run.
+type Wait struct {
+	runapi.Sender
+	Run   identity.UUID
+	For   time.Duration // After this time, the state of an open run will do.
+	Reads string        // As in [HeaderReads].
+}
