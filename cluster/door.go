@@ -94,15 +94,16 @@ func (d nodeDoor) TakeOverUplink() *membership.Uplink {
 	return n.fabric.Uplink
 }
 
-// OpenSlot returns a slot at an actor of the node, for the manager on that node.
-func (d nodeDoor) OpenSlot(ask goworker.Ask) (goworker.LocalSlot, error) {
+// OpenSlot returns a slot at an actor of the node, for the manager on that node. No handler begins in it once taking is done.
+func (d nodeDoor) OpenSlot(taking context.Context, ask goworker.Ask) (goworker.Slot, error) {
 	n := d.node.engine
-	slot, err := n.Slots.Open(n.Actor(ask.Actor), ask.Endpoint, n.ID.Node)
-	if err != nil {
-		return nil, err
-	}
-	slot.TryGrant()
-	return slot, nil
+	return n.Slots.OpenLocal(taking, n.Actor(ask.Actor), ask.Endpoint)
+}
+
+// OpenCounter is like OpenSlot for many runs. It signals granted for each new place, and returns nil if there is no such lane.
+func (d nodeDoor) OpenCounter(taking context.Context, ask goworker.Ask, granted chan struct{}) goworker.Counter {
+	n := d.node.engine
+	return n.Slots.OpenCounter(taking, n.Actor(ask.Actor), ask.Endpoint, granted)
 }
 
 // Closed is closed when the closing node has sent its last messages.

@@ -25,48 +25,40 @@ var errLeaseEnded = errors.New("the lease of its run has ended")
 // It is free again when the handler has returned, or when it is closed before the handler has begun.
 type Slot struct {
 	table      *SlotTable
-	changed    chan struct{} // Signals that report must be sent.
-	progressed chan struct{} // The same if only its progress is new.
+	changed    chan struct{} // Signals that report must be sent. A local slot has it only if it must wait for its grant.
+	progressed chan struct{} // The same if only its progress is new. Nil for a local slot.
+
+	taking context.Context // Nil unless it is a [localSlot].
 
 	// The mutex of table guards what follows.
-	key     callKey
-	lane    *lane // Nil without a limit, and once the slot is free.
-	attempt *goworker.Attempt
-	call    *driver.Child
-	turn    *mailbox.Turn
-	lease   *time.Timer
-	report  goworker.Report
+	key      callKey
+	lane     *lane // Nil without a limit, and once the slot is free.
+	attempt  *goworker.Attempt
+	call     *driver.Child
+	turn     *mailbox.Turn
+	lease    *time.Timer
+	report   goworker.Report
+	isClosed bool
+
+	// Only a local slot has these.
+	follower goworker.Follower // It is set before the call arrives.
+	unwatch  func()            // Undoes watchForStop, or is nil.
+	isUsed   bool
 }
 
-// TryGrant grants or revokes the new slot s, if that needs no wait. It must precede Serve. It passes no waiter, because a
-// lane with waiters is full.
-func (s *Slot) TryGrant() {
-	isLeaving := s.table.node.IsDraining() || s.table.node.IsClosed()
-	isEnding := isLeaving || s.lane != nil && s.key.actor.IsCanceled()
-	s.change(func() {
-		if isEnding {
-			s.revoke()
-		} else if s.lane != nil {
-			select {
-			case s.lane.taken <- struct{}{}:
-				s.report.IsGranted = true
-			default:
-			}
-		}
-	})
+func (s *Slot) grant() (wantsMore bool) {
+	s.report.IsGranted = true
+	chans.Signal(s.changed)
+	return false
 }
 
-// Serve waits until s is granted, and passes its reports to send. It returns when ctx is done or the node closes.
+// Serve passes the reports of s to send. It returns when ctx is done or the node closes.
 func (s *Slot) Serve(ctx context.Context, send func(goworker.Report) error) error {
 	n := s.table.node
-	var taken chan<- struct{}
 	var actorEnds <-chan struct{}
 	s.change(func() {
 		if s.lane != nil {
-			taken, actorEnds = s.lane.taken, s.key.actor.Canceled()
-		}
-		if s.report.IsGranted {
-			taken = nil
+			actorEnds = s.key.actor.Canceled()
 		}
 	})
 	drains, progressed := n.notDraining.Done(), s.progressed
@@ -74,9 +66,6 @@ func (s *Slot) Serve(ctx context.Context, send func(goworker.Report) error) erro
 	var last goworker.Report
 	for isOpen := true; isOpen; {
 		select {
-		case taken <- struct{}{}:
-			taken = nil
-			s.change(func() { s.report.IsGranted = true })
 		case <-drains:
 			drains = nil
 			s.change(s.revoke)
@@ -122,9 +111,7 @@ func (s *Slot) Report() goworker.Report {
 func (s *Slot) Apply(o goworker.Order) {
 	s.change(func() {
 		if o.Attempt != nil && !s.report.IsBound {
-			s.attempt, s.key.run = o.Attempt, o.Attempt.Run
-			s.report.IsBound = true
-			s.table.expect(s)
+			s.bind(o.Attempt)
 		}
 		if o.Lease > 0 && !s.report.HasEnded {
 			s.stopLease()
@@ -136,17 +123,32 @@ func (s *Slot) Apply(o goworker.Order) {
 	})
 }
 
+// bind lets the call of a claim s. The lock is held.
+func (s *Slot) bind(a *goworker.Attempt) {
+	s.attempt, s.key.run = a, a.Run
+	s.report.IsBound = true
+	s.table.expect(s)
+}
+
 // Close follows Serve and the last Apply. A handler that still runs keeps the slot.
-func (s *Slot) Close() {
-	s.change(func() {
-		s.revoke()
-		s.table.forget(s)
-		s.table.open--
-		if !s.report.HasBegun {
-			s.stopLease()
-			s.table.leave(s)
-		}
-	})
+func (s *Slot) Close() { s.change(s.close) }
+
+// close is Close while the lock is held. It may be repeated.
+func (s *Slot) close() {
+	if s.isClosed {
+		return
+	}
+	s.isClosed = true
+	s.revoke()
+	s.table.forget(s)
+	s.table.open--
+	if s.unwatch != nil {
+		s.unwatch()
+	}
+	if !s.report.HasBegun {
+		s.stopLease()
+		s.table.leave(s)
+	}
 }
 
 // revoke refuses the call of s, unless its handler has begun. The lock is held.
@@ -192,6 +194,8 @@ func (s *Slot) run(j job) {
 		s.turn = j.turn
 		if s.report.IsRevoked { // That has happened before the turn was in its mailbox.
 			s.revoke()
+		} else if s.taking != nil && e.Mailbox != nil {
+			s.watchForStop()
 		}
 	})
 }
@@ -232,14 +236,18 @@ func markSnooze(ctx context.Context, err error) error {
 	return &attempt.Snooze{Delay: s.Delay, IsInRun: true}
 }
 
-// setProgress keeps p for the next report.
+// setProgress passes p to the follower, or else keeps it for the next report.
 func (s *Slot) setProgress(p attempt.Progress) {
 	p.Text = strings.ToValidUTF8(fmt.Sprintf("%.256s", p.Text), "\uFFFD")
 	s.table.mu.Lock()
-	defer s.table.mu.Unlock()
-	if !s.report.HasEnded {
-		s.report.Progress = &p
+	isFollowed := !s.report.HasEnded && !s.isClosed
+	if isFollowed && s.follower == nil {
+		s.report.Progress = new(p)
 		chans.Signal(s.progressed)
+	}
+	s.table.mu.Unlock()
+	if isFollowed && s.follower != nil {
+		s.follower.Progressed(p)
 	}
 }
 
@@ -279,9 +287,17 @@ func beginRun(ctx context.Context) (refusal error) {
 	if !isRun {
 		return nil
 	}
+	if refusal = c.begin(); refusal == nil && c.slot.follower != nil {
+		c.slot.follower.Begun() // It takes the manager's lock, which comes before that of the table.
+	}
+	return refusal
+}
+
+func (c *runContext) begin() (refusal error) {
 	s := c.slot
 	s.table.mu.Lock()
 	defer s.table.mu.Unlock()
+	s.noticeStop()
 	if s.report.IsRevoked || !s.report.IsGranted {
 		return fault.ErrDraining
 	}

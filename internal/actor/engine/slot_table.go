@@ -136,64 +136,44 @@ type SlotTable struct {
 	claimed map[identity.UUID]*Slot // The open slots whose calls have arrived, by run.
 }
 
-// A laneKey identifies a lane by its shared limit, or else by its actor and its name.
-type laneKey struct {
-	shared *goworker.SharedLimit // The handlers of an ending actor still count for its successor.
-	actor  *Actor
-	name   string
-}
-
-// laneKeyOf returns the key and the size of the lane of e. The size is zero if e has none.
-func (a *Actor) laneKeyOf(e *driver.Endpoint) (key laneKey, size int) {
-	if limit := sharedLimitOf(e); limit != nil {
-		return laneKey{shared: limit}, limit.Runs
-	}
-	name, size := a.laneOf(e)
-	return laneKey{actor: a, name: name}, size
-}
-
 // A callKey identifies the call of a run.
 type callKey struct {
 	actor        *Actor
 	manager, run identity.UUID
 }
 
-// A lane is a semaphore. Its waiters get their slots in the order of arrival.
-type lane struct {
-	key   laneKey
-	taken chan struct{}
-	users int        // The slots that have a place in taken, or wait for one.
-	waits []*RunWait // The oldest first.
-}
-
-// Open returns a slot for an endpoint of a, which is not granted yet. The caller must close it. If a is nil or lacks the
-// endpoint, the slot has no limit, and the call gets the usual refusal.
+// Open returns a slot for an endpoint of a, which may have to wait for its grant. The caller must serve and close it. If a
+// is nil or lacks the endpoint, the slot has no limit, and the call gets the usual refusal.
 func (t *SlotTable) Open(a *Actor, endpoint string, manager identity.NodeID) (*Slot, error) {
+	s := &Slot{table: t, key: callKey{actor: a, manager: manager.UUID}, changed: make(chan struct{}, 1), progressed: make(chan struct{}, 1)}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.open-serviceTasks >= t.node.Cfg.MaxTasks {
-		return nil, fmt.Errorf("%w: node %v has %d runs that work or wait", fault.ErrBusy, t.node.ID, t.open)
+	if err := t.enter(s, endpoint); err != nil {
+		return nil, err
 	}
-	t.open++
-	s := &Slot{table: t, key: callKey{actor: a, manager: manager.UUID}, changed: make(chan struct{}, 1), progressed: make(chan struct{}, 1)}
-	if a != nil && a.endpoint(endpoint) != nil {
-		s.lane = t.join(a, a.endpoint(endpoint))
-	}
-	s.report.IsGranted = s.lane == nil
 	return s, nil
 }
 
-// join adds a user to the lane of e, and returns that lane or nil. t.mu is held.
-func (t *SlotTable) join(a *Actor, e *driver.Endpoint) *lane {
-	key, size := a.laneKeyOf(e)
-	if size == 0 {
-		return nil
+// enter counts the new slot s, and puts it in line for the lane of an endpoint. t.mu is held.
+func (t *SlotTable) enter(s *Slot, endpoint string) error {
+	if err := t.count(); err != nil {
+		return err
 	}
-	if t.lanes[key] == nil {
-		t.lanes[key] = &lane{key: key, taken: make(chan struct{}, size)}
+	if s.lane = t.join(s.key.actor, endpoint); s.lane == nil {
+		s.report.IsGranted = true
+	} else {
+		s.lane.lineUp(s)
 	}
-	t.lanes[key].users++
-	return t.lanes[key]
+	return nil
+}
+
+// count counts a new slot, or refuses it. t.mu is held.
+func (t *SlotTable) count() error {
+	if t.open-serviceTasks >= t.node.Cfg.MaxTasks {
+		return fmt.Errorf("%w: node %v has %d runs that work or wait", fault.ErrBusy, t.node.ID, t.open)
+	}
+	t.open++
+	return nil
 }
 
 // leave takes s out of its lane, unless that has been done. t.mu is held.
@@ -204,12 +184,11 @@ func (t *SlotTable) leave(s *Slot) {
 	}
 	s.lane = nil
 	if s.report.IsGranted {
-		<-l.taken
+		l.free(1)
+	} else {
+		l.stepOut(s)
 	}
-	l.users--
-	if l.users == 0 {
-		delete(t.lanes, l.key)
-	}
+	t.part(l)
 }
 
 // expect lets the call with the key of s find it. t.mu is held.

@@ -89,5 +89,5 @@ func (t *SlotTable) Blocked(w *RunWait) (unseen []*RunWait, isBlocked bool) {
 			unseen, newest = append(unseen, other), other
 		}
 	}
-	return unseen, newest == w && len(isWaiting) == cap(l.taken)
+	return unseen, newest == w && len(isWaiting) == l.size
 }

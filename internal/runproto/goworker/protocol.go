@@ -6,7 +6,10 @@
 //   - [DescribeEndpoint] says what an actor declares.
 //   - [SlotEndpoint] holds one slot, which is the right to do one run. The actor's node grants it, because several
 //     managers may feed one actor. The manager then names the attempt, and makes the call. The node reports how far the
-//     handler is, until the manager closes its stream. A manager on the same node uses a [LocalSlot] instead.
+//     handler is, until the manager closes its stream.
+//
+// A manager on the actor's own node needs no such conversation. A [Counter] counts the free places for it, and each [Slot]
+// is plain state, without a goroutine or a timer.
 //
 // Nodes of release 0.5.0 refuse both, and get only the call. A node sends its schedules to the dispatcher itself, as a
 // [Declaration], because no manager may ever have heard of the actor.

@@ -210,6 +210,7 @@ func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	}
 	c.ended = append(c.ended, ended{record: record, reserver: taken.reserver, requeue: requeue})
 	c.prefetch.noteEnd(taken, record.Run.State)
+	taken.reserver.reserveCounted()
 	chans.Signal(c.wake)
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -42,7 +43,9 @@ type runHost interface {
 	// admit starts a run, or refuses it. The manager's lock is not held.
 	admit(ctx context.Context, by string, s *runs.StartRequest, taken *assignment) (*run, error)
 	// openSlot asks for a slot at an endpoint of a Go actor.
-	openSlot(actor *cluster.Portal, endpoint string) *slot
+	openSlot(actor *cluster.Portal, endpoint string) goworker.Slot
+	// openCounter returns a counter for a lane of a Go actor, or nil unless that is on this node.
+	openCounter(actor *cluster.Portal, lane string, granted chan struct{}) goworker.Counter
 	// decide says whether the dispatcher retries a run whose attempt has ended. The manager's lock is held.
 	decide(id identity.UUID, isRetried bool)
 }
@@ -68,6 +71,7 @@ type consumer struct {
 	cancelsFetched time.Time   // When the registrars last delivered the cancels that they keep for this node.
 	hasLostAnswer  bool        // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
 	reservers      map[offerKey]*reserver
+	isDropDue      bool // A timer will call dropUnsent.
 
 	// These wait for the next exchange.
 	reservations []*reservation // The oldest first.
@@ -141,9 +145,7 @@ func (c *consumer) addReservation(p *reservation) {
 	if last := len(c.reservations) - 1; last < 0 || c.reservations[last] != p {
 		return
 	}
-	if p.reserver.key.lane != "" {
-		time.AfterFunc(holdLasts, func() { c.dropUnsent(p) })
-	}
+	c.dropLater(p)
 	chans.Signal(c.wake)
 }
 
@@ -225,13 +227,10 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	a, err := q.Try(lag.Watch(ctx, c.node.Journal().Internal(door.Key{}).Transfers().Moved), &req.Exchange)
 	if err == nil {
 		c.position.advance(a.Position)
-		c.mu.Lock()
-		c.lastRoundTrip = time.Since(sent)
-		// Forget what the dispatcher has now stored, and apply its decisions about retries.
-		c.settleRequest(req, &a)
-		c.mu.Unlock()
-		for i := range a.Assigned {
-			c.startAssigned(ctx, req, &a.Assigned[i])
+		if apply := func() { c.applyAnswer(ctx, req, &a, time.Since(sent)) }; c.startsAtOnce(req, &a) {
+			c.outbox.notes.Gather(apply)
+		} else {
+			apply()
 		}
 	}
 	c.mu.Lock()
@@ -248,6 +247,27 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
+// applyAnswer forgets what the dispatcher has now stored, applies its decisions about retries, and starts the new runs.
+func (c *consumer) applyAnswer(ctx context.Context, req *request, a *queue.Answer, roundTrip time.Duration) {
+	c.mu.Lock()
+	c.lastRoundTrip = roundTrip
+	c.settleRequest(req, a)
+	c.mu.Unlock()
+	for i := range a.Assigned {
+		c.startAssigned(ctx, req, &a.Assigned[i])
+	}
+}
+
+// startsAtOnce reports whether the runs of a need no download and no second confirmation, so that none holds up another.
+func (c *consumer) startsAtOnce(req *request, a *queue.Answer) bool {
+	for i := range a.Assigned {
+		if len(a.Assigned[i].Waiting.Parts) > 0 {
+			return false
+		}
+	}
+	return c.now().Sub(req.sent) < queue.AnswerTimeout/2
+}
+
 // maxLinger is the longest time for which an exchange waits for more to carry.
 const maxLinger = 5 * time.Millisecond
 
@@ -255,22 +275,41 @@ const maxLinger = 5 * time.Millisecond
 // request costs a write to disk, which short runs can then share. The delay is at most three round trips, and at most
 // maxLinger.
 func (c *consumer) linger(ctx context.Context) {
+	var timer *time.Timer
 	for ctx.Err() == nil {
 		c.mu.Lock()
 		left := min(3*c.lastRoundTrip, maxLinger) - time.Since(c.lastStart)
-		// Nothing more can come if all runs of the node ended or were returned, and each freed worker is reserved
-		// again.
-		isFull := len(c.ended)+len(c.returned) >= len(c.held) && len(c.reservations) >= len(c.ended)
-		isLow := c.prefetch.isLow
+		isDue := left <= 0 || c.prefetch.isLow || c.isComplete()
 		c.mu.Unlock()
-		if left <= 0 || isFull || isLow {
+		if isDue {
 			return
+		}
+		if timer == nil { // No run starts meanwhile, so the deadline stays.
+			timer = time.NewTimer(left)
 		}
 		select {
 		case <-c.wake:
-		case <-time.After(left):
+		case <-timer.C:
+			return
 		}
 	}
+}
+
+// isComplete reports whether nothing more can come for the next request: all runs of the node have ended or are returned,
+// and each freed worker is reserved again if a run waits for it. c.mu is held.
+func (c *consumer) isComplete() bool {
+	if len(c.ended)+len(c.returned) < len(c.held) {
+		return false
+	}
+	if len(c.reservations) >= len(c.ended) {
+		return true
+	}
+	for i := range c.ended {
+		if s := c.ended[i].reserver; s.reservations < s.demand() {
+			return false
+		}
+	}
+	return true
 }
 
 // reportEnded reports ended runs straight to the registrars' history, because the dispatcher has not confirmed them and

@@ -42,7 +42,8 @@
 // attempt has ended, from what facts.go collects. Each running run has one goroutine, for which [Manager.Wait] waits.
 // attempt.go has what retries need, and enforce.go gives deadlines to the pools.
 // attach.go serves readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
-// goactor.go does the runs of Go endpoints, each in a slot (slot.go) that the actor's node grants.
+// goactor.go does the runs of Go endpoints. On this node, a counter has the free places for them (reserver_counter.go).
+// The node of any other actor grants each slot over a stream (slot.go).
 // entity.go finds or starts the entity of a queued run. mismatch.go returns a run that needs other code.
 // snooze.go prepares a run whose job wants to run again later. results.go saves the large results for which steps wait.
 //

@@ -82,6 +82,9 @@ func endLevel(info *journal.Run, o outcome) slog.Level {
 // enterFinalState does what the new state of r requires. A run that never began is either dropped, which leaves no
 // trace but the error for its client, or returned to the queue. Any other run gets its outcome. m.mu is held.
 func (m *Manager) enterFinalState(r *run, o outcome) {
+	if r.beginTimer != nil {
+		r.beginTimer.Stop()
+	}
 	switch r.state {
 	case dropped:
 		r.err = o.cause

@@ -62,10 +62,10 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) answer
 
 // tryEntity does r at the entity p, unless waiting is done first. hasMoved says that p ends, and has run nothing.
 func (m *Manager) tryEntity(waiting context.Context, r *run, p *cluster.Portal, endpoint *goworker.Endpoint, spec *job.Spec) (a answer, hasMoved bool) {
-	var s *slot
+	var s goworker.Slot
 	if endpoint != nil {
 		s = m.openSlot(p, spec.Wanted())
-		defer context.AfterFunc(waiting, s.revoke)()
+		defer context.AfterFunc(waiting, s.Revoke)()
 	}
 	m.mu.Lock()
 	// The run keeps its name. That of the actor may also have the owner, and would lead a retry to another entity.
@@ -80,7 +80,7 @@ func (m *Manager) tryEntity(waiting context.Context, r *run, p *cluster.Portal, 
 	if endpoint != nil {
 		a = m.workInSlot(r, p, spec)
 		isEnding := errors.Is(a.err, cluster.ErrNotFound) || errors.Is(a.err, cluster.ErrDraining)
-		hasMoved = isEnding && a.isRefusal() && !s.latest().HasBegun
+		hasMoved = isEnding && a.isRefusal() && !s.Report().HasBegun
 	} else { // Nothing reports the begin of a function, so the run counts as queued for as long as it could be refused.
 		defer time.AfterFunc(timeoutOf(spec), func() { r.stop(timeoutCause(spec)) }).Stop()
 		m.noteTaken(r)

@@ -10,7 +10,6 @@ import (
 	leases "github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
@@ -75,9 +74,9 @@ func goPolicy(e *goworker.Endpoint) runopt.Policy {
 }
 
 // slotFor returns the slot that was reserved for r. If there is none, it asks for a new one.
-func (m *Manager) slotFor(r *run, p *cluster.Portal, endpoint string) *slot {
+func (m *Manager) slotFor(r *run, p *cluster.Portal, endpoint string) goworker.Slot {
 	if t := r.assignment; t != nil {
-		if s, ok := t.worker.(*slot); ok {
+		if s, ok := t.worker.(goworker.Slot); ok {
 			return s
 		}
 	}
@@ -87,33 +86,20 @@ func (m *Manager) slotFor(r *run, p *cluster.Portal, endpoint string) *slot {
 // workInSlot is [Manager.work] for the endpoint of a Go actor. It waits for a slot, and follows the handler through it.
 func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	s := m.slotFor(r, p, spec.Wanted())
-	defer s.close()
 	if g, ok := r.guard.(*goGuard); ok {
-		g.passOnTo(s)
+		if remote, ok := s.(*remoteSlot); ok {
+			g.passOnTo(remote)
+		}
 	}
-	working, stop := context.WithCancel(r.ctx)
-	defer stop()
-	s.bind(m.goAttempt(r, spec), func(before, now goworker.Report) {
-		if now.HasBegun && !before.HasBegun {
-			m.noteTaken(r)
-			m.handlerBegun(working, r, spec)
-		}
-		if now.Progress != nil {
-			m.setProgress(r, pool.ProgressOf(worker.Progress(*now.Progress)))
-		}
-		if now.IsExpired && r.guard != nil {
-			r.guard.Expire()
-		}
-	})
-	if err := s.await(r.ctx, func(now goworker.Report) bool { return now.IsGranted && now.IsBound }); err != nil {
+	f := &follower{m: m, r: r, spec: spec}
+	s.Bind(m.goAttempt(r, spec), f)
+	if err := s.Await(r.ctx); err != nil {
+		s.Finish(r.ctx) // It does not wait: the slot is revoked, its stream has ended, or the run is canceled.
 		return refused(err)
 	}
 	a := m.work(r, p, spec)
-	stop()
-	// The end of the call may have overtaken the last report. The wait also ends with the link to the actor's node.
-	s.close()
-	_ = s.await(m.left, func(now goworker.Report) bool { return now.HasEnded }) // Without an end, there are no facts.
-	last := s.latest()
+	f.stop()
+	last := s.Finish(m.left)
 	a.Facts = last.Facts()
 	// A task that fails before it reports its start fails the request that waits for that. A queued run has none.
 	// The client must not take the error of the task for a refusal, though, or it would start the run elsewhere.
@@ -154,21 +140,4 @@ func (r *run) waitsAtActor() bool {
 		return false
 	}
 	return r.inGo.HasMailbox || r.inGo.Lane != "" && r.assignment == nil
-}
-
-// handlerBegun starts the timers that count from the begin of the handler of r. They stop when working is done.
-func (m *Manager) handlerBegun(working context.Context, r *run, spec *job.Spec) {
-	if working.Err() != nil { // A short handler has returned before its begin is reported.
-		return
-	}
-	after := func(d time.Duration, f func()) {
-		timer := time.AfterFunc(d, f)
-		context.AfterFunc(working, func() { timer.Stop() })
-	}
-	if !r.inGo.IsTask { // A function may still refuse its argument. A task reports its start.
-		after(refusalTimeout, func() { m.begin(r) })
-	}
-	if r.waitsAtActor() {
-		after(timeoutOf(spec), func() { r.stop(timeoutCause(spec)) })
-	}
 }

@@ -71,7 +71,7 @@ type goGuard struct {
 
 	mu       sync.Mutex // Guards what follows. It is locked after the manager's lock.
 	end      process.Instant
-	slot     *slot // It may be nil.
+	slot     *remoteSlot // It may be nil.
 	timer    *time.Timer
 	passed   error
 	isClosed bool
@@ -91,7 +91,7 @@ func (g *goGuard) check() {
 }
 
 // passOnTo has the actor's node enforce the lease too, in case it loses this one.
-func (g *goGuard) passOnTo(s *slot) {
+func (g *goGuard) passOnTo(s *remoteSlot) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.slot = s

@@ -104,7 +104,7 @@ func (m *Manager) reportBegin(r *run) {
 		m.report(r)
 		return
 	}
-	time.AfterFunc(briefRun, func() {
+	r.beginTimer = time.AfterFunc(briefRun, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if r.state == running {

@@ -62,6 +62,7 @@ type reserver struct {
 	isDescribed  bool
 	codeHash     string // That of described.
 	prefetched   prefetchBuffer
+	counter      goworker.Counter // Nil unless it serves a lane of this node. Only its goroutine sets it.
 
 	changed chan struct{}   // Signals that the fields above have changed.
 	parent  context.Context // That of all reservers.
@@ -153,7 +154,8 @@ func (r *reserver) run() {
 	}
 	for checked := 0; r.awaitDemand(); {
 		// Skip the offer if the actor serves none of its endpoints. checked remembers which offer was checked last.
-		if !r.learnActor() || !r.checkOffer(&checked) {
+		// With a counter, awaitDemand does the rest.
+		if !r.learnActor() || !r.checkOffer(&checked) || r.counter != nil {
 			continue
 		}
 		p, err := r.findWorker()
@@ -185,10 +187,14 @@ func (r *reserver) mayHaveOtherManager() bool {
 // awaitDemand waits until the dispatcher offers more queued runs than workers are reserved, and both the actor and the
 // node have room. An offer expires unless the dispatcher repeats it. When r is stopped or has nothing left to do,
 // awaitDemand unregisters r and returns false. A pending pause is served first, so that a new offer cannot skip it.
+// If r has a counter, awaitDemand meets the demand itself.
 func (r *reserver) awaitDemand() bool {
+	var expiry *time.Timer
 	for {
 		r.consumer.mu.Lock()
-		if r.ctx.Err() != nil || time.Since(r.offeredAt) > offerLasts {
+		left := offerLasts - time.Since(r.offeredAt)
+		if r.ctx.Err() != nil || left < 0 {
+			left = offerLasts
 			r.offer.Runs = 0
 		}
 		// r.pause is set after the actor refused a run or a reservation.
@@ -199,6 +205,7 @@ func (r *reserver) awaitDemand() bool {
 		r.pause = false
 		if isDone {
 			delete(r.consumer.reservers, r.key)
+			r.closeCounter()
 		}
 		// The node is at its limit, or cordoned. Nothing signals new room, so tell the dispatcher and poll.
 		if isWanted && (r.isCordoned() || r.isAtLimit()) {
@@ -207,6 +214,10 @@ func (r *reserver) awaitDemand() bool {
 		}
 		if mustPause || isDone {
 			r.consumer.prefetch.recall(r)
+		}
+		if r.counter != nil {
+			r.count(isWanted && !mustPause)
+			isWanted = false
 		}
 		r.consumer.mu.Unlock()
 		switch {
@@ -218,9 +229,13 @@ func (r *reserver) awaitDemand() bool {
 		case isWanted:
 			return true
 		}
+		if expiry == nil {
+			expiry = time.NewTimer(offerLasts)
+		}
+		expiry.Reset(left + 1) // An offer holds up to its last instant.
 		select {
 		case <-r.changed:
-		case <-time.After(offerLasts):
+		case <-expiry.C:
 		case <-r.ctx.Done():
 		}
 	}
@@ -250,6 +265,8 @@ func (r *reserver) hasRoom() bool {
 		return r.reservations < r.pool.Capacity()
 	case r.isForEntities():
 		return r.reservations+r.starting < maxAwaitingEntities
+	case r.counter != nil:
+		return true
 	case r.key.lane != "": // Its slots bound the starting runs.
 		return r.reservations < maxStarting
 	case r.isUnlimited:
@@ -320,6 +337,10 @@ const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread
 // local pool holds the free worker for the reservation, and a Go actor the slot. Any other only says that it has one.
 func (r *reserver) findWorker() (_ *reservation, err error) {
 	p := &reservation{reserver: r}
+	if r.isAlwaysFree() {
+		p.since = time.Now()
+		return p, nil
+	}
 	ctx, stop := r.whileOffered()
 	defer stop()
 	switch {
@@ -332,6 +353,12 @@ func (r *reserver) findWorker() (_ *reservation, err error) {
 	}
 	p.since = time.Now()
 	return p, err
+}
+
+// isAlwaysFree reports whether the actor of r needs no wait for a worker. Only the goroutine of r sets what it reads.
+func (r *reserver) isAlwaysFree() bool {
+	canReserve := r.pool != nil || r.key.lane != ""
+	return !canReserve && (r.isUnlimited || r.isForEntities())
 }
 
 // whileOffered returns a ctx that is done when the dispatcher does not repeat its offer of runs within offerLasts.
@@ -357,9 +384,6 @@ func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 // local pool, so the worker cannot be reserved. Instead, r lines up in the actor's own queue like any caller. An actor
 // without the queue's endpoint always has room, and is not asked again.
 func (r *reserver) waitInQueue(ctx context.Context) error {
-	if r.isUnlimited || r.isForEntities() { // Only this goroutine sets isUnlimited.
-		return nil
-	}
 	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
 	isInvited := false
 	// Wait in the name of the owner of the queued runs. As requires a fresh id each time.

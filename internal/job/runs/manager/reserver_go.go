@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/door"
@@ -25,6 +26,10 @@ func (r *reserver) learnActor() (ok bool) {
 	ctx, stop := context.WithTimeout(r.ctx, offerLasts)
 	defer stop()
 	d, err := r.consumer.actors.describe(ctx, r.actor.ID())
+	var counter goworker.Counter
+	if r.key.lane != "" && len(d) > 0 {
+		counter = r.consumer.host.openCounter(r.actor, r.key.lane, r.changed)
+	}
 	r.consumer.mu.Lock()
 	defer r.consumer.mu.Unlock()
 	if err != nil {
@@ -39,6 +44,7 @@ func (r *reserver) learnActor() (ok bool) {
 	}
 	if r.isForLane() {
 		r.serves = d.InLane(r.key.lane)
+		r.counter = counter
 	}
 	return true
 }
@@ -94,7 +100,7 @@ func (r *reserver) shareOffer(o queue.Offer) queue.Offer {
 // reserveSlot waits for a slot in the lane of r.
 func (r *reserver) reserveSlot(ctx context.Context) (lend.Hold, error) {
 	s := r.consumer.host.openSlot(r.actor, r.key.lane)
-	err := s.await(ctx, func(now goworker.Report) bool { return now.IsGranted })
+	err := s.Await(ctx)
 	if err == nil && r.isCordoned() {
 		err = cluster.ErrBusy
 	}
@@ -105,14 +111,28 @@ func (r *reserver) reserveSlot(ctx context.Context) (lend.Hold, error) {
 	return s, nil
 }
 
-// dropUnsent gives up p, unless a request has asked for a run for it. Unlike the worker of a pool, a slot does not lapse
-// by itself, and the next request may be far off.
-func (c *consumer) dropUnsent(p *reservation) {
+// dropUnsent gives up the slots for which no request has asked within holdLasts. Unlike the worker of a pool, a slot does
+// not lapse by itself, and the next request may be far off.
+func (c *consumer) dropUnsent() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if i := slices.Index(c.reservations, p); i >= 0 {
-		c.reservations = slices.Delete(c.reservations, i, i+1)
-		p.giveUp()
+	c.isDropDue = false
+	c.reservations = slices.DeleteFunc(c.reservations, func(p *reservation) bool {
+		isOld := p.reserver.key.lane != "" && time.Since(p.since) >= holdLasts
+		if isOld {
+			p.giveUp()
+		} else {
+			c.dropLater(p)
+		}
+		return isOld
+	})
+}
+
+// dropLater has dropUnsent called when p is too old, unless it will be called for an older reservation. c.mu is held.
+func (c *consumer) dropLater(p *reservation) {
+	if p.reserver.key.lane != "" && !c.isDropDue {
+		c.isDropDue = true
+		time.AfterFunc(holdLasts-time.Since(p.since), c.dropUnsent)
 	}
 }
 

@@ -78,6 +78,7 @@ type run struct {
 	fitsRecord bool              // Its last record has all of its output, and its result unless that is large.
 	isRead     bool              // A reader has got its result and output, or it has neither.
 	changed    chan struct{}     // Closed at the next frame, or at the end; nil if no reader waits.
+	beginTimer *time.Timer       // Reports the begin of a run from the queue.
 	timer      *time.Timer       // Forgets the run after its end.
 
 	large *largeResult // Nil unless its result is for the queue.

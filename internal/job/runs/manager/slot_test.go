@@ -13,25 +13,24 @@ func TestSlot_onTheOwnNodeNeedsNoStream(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		w.spawn(w.far, endpoints[0].WithLimit(2))
-		open := func() *slot {
+		open := func() goworker.Slot {
 			defer synctest.Wait()
 			return w.manager.openSlot(w.far.Portal(w.actor.ID()), "count")
 		}
-		isGranted := func(r goworker.Report) bool { return r.IsGranted }
 		first, second := open(), open()
 		third := open()
-		if !second.latest().IsGranted || third.latest().IsGranted {
-			w.Errorf("with a limit of 2, the second slot is %+v, and the third %+v", second.latest(), third.latest())
+		if !second.Report().IsGranted || third.Report().IsGranted {
+			w.Errorf("with a limit of 2, the second slot is %+v, and the third %+v", second.Report(), third.Report())
 		}
 		if n := w.far.Stats().Contexts; n != 0 {
 			w.Errorf("the slots hold %d contexts, want none", n)
 		}
 		first.Release()
-		w.must(third.await(w.Context(), isGranted))
+		w.must(third.Await(w.Context()))
 		second.Release()
 		w.must(w.far.Drain(w.Context()))
 		late := w.manager.openSlot(w.far.Portal(w.actor.ID()), "count")
-		if err := late.await(w.Context(), isGranted); !errors.Is(err, cluster.ErrDraining) {
+		if err := late.Await(w.Context()); !errors.Is(err, cluster.ErrDraining) {
 			w.Errorf("a slot during a drain: %v, want ErrDraining", err)
 		}
 	})

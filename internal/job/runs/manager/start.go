@@ -126,7 +126,10 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	r := &run{
 		state: starting, argSize: size, pool: localPool, inGo: inGo,
 		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
-		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, firstRecord: new(journal.RunRecord), assignment: t,
+		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, assignment: t,
+	}
+	if t == nil {
+		r.firstRecord = new(journal.RunRecord)
 	}
 	// Fill in the run's record, its state from the queue, and the defaults of its endpoint.
 	m.describe(r, s, by)

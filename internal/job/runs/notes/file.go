@@ -33,6 +33,7 @@ type File struct {
 	frames      map[identity.UUID][]byte // The last note of each run that is not forgotten.
 	size        int                      // Of frames.
 	pending     []byte                   // The notes that wait for the next write.
+	isGathering bool                     // Only notes that must be synced start a write.
 	lastAdded   uint64                   // How many notes there have been.
 	lastToSync  uint64                   // How many of them must be synced.
 	lastAwaited uint64                   // For the sync of how many a caller has waited.
@@ -138,8 +139,31 @@ func (f *File) add(n note) {
 		f.syncDue[n.Run] = f.lastAdded
 	} else {
 		delete(f.syncDue, n.Run)
+		if f.isGathering {
+			return
+		}
 	}
 	chans.Signal(f.mustWrite)
+}
+
+// Gather calls add, and lets the notes that need no sync wait until that returns, so that they share one write. add must
+// be brief. One goroutine at a time may gather.
+func (f *File) Gather(add func()) {
+	f.setGathering(true)
+	defer f.setGathering(false)
+	add()
+}
+
+func (f *File) setGathering(isGathering bool) {
+	if f == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.isGathering = isGathering
+	if !isGathering && len(f.pending) > 0 {
+		chans.Signal(f.mustWrite)
+	}
 }
 
 // Size returns how many bytes it takes to record the latest state of the runs that would need recovery after a crash. A

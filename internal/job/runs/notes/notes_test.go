@@ -285,3 +285,34 @@ func TestFile_hasResultsBeforeItIsClosed(t *testing.T) {
 		t.Errorf("the notes have %d results, and need a rewrite: %t", len(left.Results), f.needsRewrite())
 	}
 }
+
+func TestGather_sharesOneWriteButHoldsBackNoEnd(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := dirAt(t.TempDir())
+		var writes atomic.Int64
+		d.write = func(f *os.File, data []byte) (int, error) {
+			writes.Add(1)
+			return f.Write(data)
+		}
+		f := create(d)
+		defer f.crash()
+		hasWritten := func(want int64, when string) {
+			synctest.Wait()
+			if got := writes.Load(); got != want {
+				t.Errorf("%d writes %s, want %d", got, when, want)
+			}
+		}
+		f.Gather(func() {
+			for range 3 {
+				f.Begin(identity.New(), nil)
+				hasWritten(0, "after a begin")
+			}
+		})
+		hasWritten(1, "after all begins")
+		f.Gather(func() {
+			f.End(endOf(1), nil)
+			hasWritten(2, "after an end")
+		})
+	})
+}

@@ -1,0 +1,135 @@
+package manager
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+)
+
+// napper returns an endpoint that sleeps for so many milliseconds, and counts its begins.
+func napper(begun *atomic.Int64) cluster.Endpoint {
+	return cluster.Func[int, int]("nap").Serve(func(ctx context.Context, ms int) (int, error) {
+		begun.Add(1)
+		return ms, pause(ctx, time.Duration(ms)*time.Millisecond)
+	})
+}
+
+// offerNaps offers runs of alice to the actor of w. They allow no prefetch.
+func (w *world) offerNaps(all []int) *backlog {
+	w.keepHistory()
+	q := queue.ClientOf(w.far.Journal())
+	b := &backlog{Bus: q.Bus, waiting: map[string][]int{"alice": all}, forbidden: "alice"}
+	q.Bus = b
+	w.offerRuns("alice", len(all), "nap")
+	return b
+}
+
+func TestCounter_takesABacklogInFullBatches(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		const limit, batches = 3 * maxStarting, 4
+		w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(limit))
+		got, _ := w.offerNaps(naps(limit*batches, 1)).after(offerLasts)
+		if got.ended != limit*batches || got.exchanges != batches+1 {
+			w.Errorf("got %+v, want %d ends in %d exchanges", got, limit*batches, batches+1)
+		}
+	})
+}
+
+func TestCounter_asksForNoMoreThanTheNodeAllows(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{Runs: 3}, func(w *world) {
+		w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(50))
+		d := w.emptyQueue()
+		w.offerRuns("alice", 50, "nap")
+		time.Sleep(offerLasts)
+		if n := d.workers(); n != 3 {
+			w.Errorf("the node asks for %d runs, want 3", n)
+		}
+	})
+}
+
+func TestCounter_takesTurnsWithDirectStarts(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		const backlog = 1000
+		w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(1))
+		w.start("nap", 500, runs.Forever)
+		b := w.offerNaps(naps(backlog, 10))
+		time.Sleep(50 * time.Millisecond)
+		w.start("nap", 2000, runs.Forever)
+		if got, _ := b.after(0); got.assigned != 1 {
+			w.Errorf("%d of %d queued runs have gone before a later start, want 1", got.assigned, backlog)
+		}
+	})
+}
+
+func TestCounter_leavesTheLaneToOthersWhileTheDispatcherIsSilent(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(2))
+		d := w.emptyQueue()
+		d.latency = time.Minute
+		w.keepHistory()
+		w.offerRuns("alice", 1, "nap")
+		time.Sleep(holdLasts)
+		w.offerRuns("bob", 1, "nap") // No request can ask for its place.
+		time.Sleep(holdLasts / 2)
+		w.start("nap", 1, runs.Forever)
+		if len(d.asked()) > 0 {
+			w.Error("the start has waited for the dispatcher")
+		}
+		time.Sleep(2 * d.latency)
+	})
+}
+
+func TestLinger_doesNotDelayTheEndOfALoneRun(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		returned := make(chan struct{})
+		w.spawn(w.far, cluster.Func[int, int]("nap").Serve(func(context.Context, int) (int, error) {
+			close(returned)
+			return 0, nil
+		}).WithLimit(10))
+		b := w.offerNaps(naps(1, 0))
+		<-returned
+		// One request takes 4 ms, and a linger would add 5.
+		if got, _ := b.after(maxLinger); got.ended != 1 {
+			w.Errorf("the end is not sent at once: %+v", got)
+		}
+		if got, _ := b.after(time.Minute); got.exchanges != 2 {
+			w.Errorf("the run has taken %d exchanges, want 2", got.exchanges)
+		}
+	})
+}
+
+func TestSlot_onTheOwnNodeLeavesItsMailboxAtAStop(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(*world){
+		"drain of the node":   func(w *world) { go func() { _ = w.far.Drain(w.Context()) }() },
+		"stop of the manager": func(w *world) { w.manager.endTaking() },
+	} {
+		inWorld(t, Limits{}, func(w *world) {
+			var begun atomic.Int64
+			var box cluster.Mailbox
+			w.spawn(w.far, box.Serve(napper(&begun))...)
+			go func() { _, _ = cluster.Func[int, int]("nap").Call(w.Context(), w.actor, 2000) }()
+			time.Sleep(time.Second)
+			b := w.offerNaps(naps(1, 1))
+			time.Sleep(time.Second / 4)
+			stop(w)
+			if got, _ := b.after(time.Second / 4); got.assigned != 1 || got.returned != 1 {
+				w.Errorf("%s: got %+v while the mailbox is held, want the run back in the queue", name, got)
+			}
+			time.Sleep(2 * time.Second)
+			if n := begun.Load(); n != 1 {
+				w.Errorf("%s: %d handlers have begun, want 1", name, n)
+			}
+		})
+	}
+}
