@@ -34,6 +34,8 @@ const (
 	revokeAfter = 500 * time.Millisecond
 	// maxEndSize is the size of the largest record that an exchange carries whole, unless its run may be retried.
 	maxEndSize = 128 << 10
+	// maxPresized is for how many ends a request makes room before it knows that they fit.
+	maxPresized = 1024
 )
 
 // A runHost holds the runs that a consumer gets from the queue. [Manager] implements it.
@@ -352,7 +354,9 @@ func (c *consumer) nextRequest(room int) *request {
 	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: c.nextReturns(room / 2), IsUnsure: c.hasLostAnswer}}
 	// busy counts the runs that each pool will have once this request has delivered its ends.
 	busy := maps.Clone(c.busy)
-	for _, e := range c.ended {
+	req.Ended = slices.Grow(req.Ended, min(len(c.ended), maxPresized))
+	for i := range c.ended {
+		e := &c.ended[i]
 		if room -= queue.EndSize(&e.record, e.requeue); room < 0 && len(req.Ended) > 0 {
 			break
 		}

@@ -56,13 +56,20 @@ func (m *Manager) finish(r *run, a answer) {
 	if info.Begun.IsZero() {
 		r.assignment.traceWait(info.Ended)
 	}
+	if level := endLevel(&info, o); m.log.Enabled(r.ctx, level) {
+		m.logEnd(r, level, &info, o.isSnooze())
+	}
+}
+
+// logEnd logs info, the end of an attempt of r.
+func (m *Manager) logEnd(r *run, level slog.Level, info *journal.Run, isSnooze bool) {
 	verdict := info.Verdict()
-	if o.isSnooze() {
+	if isSnooze {
 		verdict = "snoozed"
 	}
 	// Log (info, warn): A [run](queue.md) is over, or one of its attempts. `attempt` counts from 1, `outcome` says how the
 	// attempt ended, and `prefetched` says whether the node took the run before it had a worker.
-	m.log.Log(r.ctx, endLevel(&info, o), "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
+	m.log.Log(r.ctx, level, "run ended", slog.String("run", info.ID.String()), slog.String("actor", info.Actor.Name),
 		slog.String("endpoint", info.Endpoint), slog.String("by", info.By), slog.String("outcome", verdict),
 		slog.Bool("prefetched", r.assignment != nil && r.assignment.isPrefetched), slog.Int("attempt", max(info.Attempt, 1)))
 }

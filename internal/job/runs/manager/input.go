@@ -50,6 +50,22 @@ func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (st
 	}
 }
 
+// noInput is the inputClosed of all runs that never take input.
+var noInput = func() chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
+// openInput makes the channels for the input of the new run r, unless that is known to be a function.
+func (r *run) openInput() {
+	if r.inGo != nil && !r.inGo.IsTask && !r.assignment.isForEntity() {
+		r.inputCloser.Do(func() { r.inputClosed = noInput })
+		return
+	}
+	r.inbox, r.inputClosed = make(chan delivery), make(chan struct{})
+}
+
 // closeInput says that the work takes no more input. A run that an entity has refused may say it again at the successor.
 func (r *run) closeInput() { r.inputCloser.Do(func() { close(r.inputClosed) }) }
 

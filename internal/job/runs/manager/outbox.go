@@ -60,8 +60,8 @@ type outbox struct {
 
 // A pendingEnd is the end of a run that the store may lack.
 type pendingEnd struct {
-	record       journal.RunRecord // Empty without notes.
-	mayBeDropped bool              // The journal may have dropped it.
+	record       *journal.RunRecord // Nil without notes.
+	mayBeDropped bool               // The journal may have dropped it.
 }
 
 // addBegin records on disk that the new run r is about to begin, so that it can be reported after a crash. For a run
@@ -125,7 +125,7 @@ func (o *outbox) addEnd(record journal.RunRecord, requeue *queue.Requeue) {
 	end := new(pendingEnd)
 	if o.notes != nil {
 		o.notes.End(&record, requeue)
-		end.record = record
+		end.record = &record
 	}
 	o.ends[record.Run.ID] = end
 	chans.Signal(o.changed)
@@ -233,7 +233,9 @@ func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 	defer o.mu.Unlock()
 	size := 0
 	for _, end := range o.ends {
-		size += end.record.Size()
+		if end.record != nil {
+			size += end.record.Size()
+		}
 	}
 	// o.notes is nil on a node without a state directory, which keeps no records for resending. The backlog also
 	// includes the reports of unfinished runs, with their arguments.
@@ -246,7 +248,7 @@ func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 			continue
 		}
 		if end.mayBeDropped {
-			resend = append(resend, end.record)
+			resend = append(resend, *end.record)
 		} else {
 			o.release(id)
 		}

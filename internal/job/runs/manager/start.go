@@ -125,9 +125,10 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	}
 	r := &run{
 		state: starting, argSize: size, pool: localPool, inGo: inGo,
-		begun: make(chan struct{}), done: make(chan struct{}), inbox: make(chan delivery), inputClosed: make(chan struct{}),
+		begun: make(chan struct{}), done: make(chan struct{}),
 		unattended: s.Spec.Unattended, output: m.outputs.open(), private: private, assignment: t,
 	}
+	r.openInput()
 	if t == nil {
 		r.firstRecord = new(journal.RunRecord)
 	}

@@ -27,7 +27,10 @@ const refusalTimeout = 100 * time.Millisecond
 // the request that has started it.
 func detached(ctx context.Context) context.Context {
 	traced := trace.ContextWithSpanContext(context.Background(), trace.SpanContextFromContext(ctx))
-	return work.WithOrigin(baggage.ContextWithBaggage(traced, baggage.FromContext(ctx)), work.OriginOf(ctx))
+	if b := baggage.FromContext(ctx); b.Len() > 0 {
+		traced = baggage.ContextWithBaggage(traced, b)
+	}
+	return work.WithOrigin(traced, work.OriginOf(ctx))
 }
 
 // A timeoutError cancels a run that has exceeded its timeout, which is the error's value.

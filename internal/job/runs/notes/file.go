@@ -25,8 +25,9 @@ type File struct {
 	mustSync  chan struct{}
 	stop      context.CancelFunc
 	wg        sync.WaitGroup
-	length    int64 // Of the file on disk. It belongs to the goroutine that writes.
-	head      int64 // The part of length that results take.
+	length    int64  // Of the file on disk. It belongs to the goroutine that writes.
+	head      int64  // The part of length that results take.
+	spare     []byte // The empty buffer of the last write. It belongs to the goroutine that writes.
 
 	mu          sync.Mutex               // Guards what follows. It is not held during I/O.
 	disk        *os.File                 // Nil until a file could be made. Only the goroutine that writes changes it.

@@ -27,6 +27,7 @@ const (
 	// power cut before either the disk or the store has the end makes the run `lost`.
 	syncPause   = 20 * time.Millisecond
 	repairPause = time.Second // Between attempts to write a file anew.
+	maxSpare    = 256 << 10   // The largest buffer that is used again.
 )
 
 // writeAll writes records as they come, until ctx is done. It replaces the file to drop outdated records, or to repair
@@ -59,12 +60,15 @@ func (f *File) needsRewrite() bool {
 func (f *File) write() {
 	f.mu.Lock()
 	data, taken := f.pending, f.lastAdded
-	f.pending = nil
+	f.pending, f.spare = f.spare, nil
 	err := f.failure
 	f.mu.Unlock()
 	// After a failure, nothing is appended until the file is rewritten.
 	if err == nil {
 		_, err = f.dir.write(f.disk, data)
+	}
+	if cap(data) <= maxSpare {
+		f.spare = data[:0]
 	}
 	if err == nil {
 		f.length += int64(len(data))
