@@ -67,11 +67,9 @@ func (t *leaderTerm) Get(_ context.Context, ids []identity.UUID, whole bool) ([]
 
 // Holders returns the reservation of each idempotency key, with nil for a key that is free. It fails if this
 // registrar's term as leader is over.
-func (t *leaderTerm) Holders(_ context.Context, keys []journal.Hash) (holders []*journal.Claim, err error) {
-	for _, key := range keys {
-		// Holder reports no read errors. That is safe, because a failed file also fails the commit that relies on this.
-		holders = append(holders, t.file.Holder(key))
-	}
+func (t *leaderTerm) Holders(_ context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
+	// Holders reports no read errors. That is safe, because a failed file also fails the commit that relies on this.
+	holders := t.file.Holders(keys)
 	// With nil, endOnError only reports whether the term has already ended.
 	return holders, t.endOnError(nil)
 }
@@ -92,7 +90,9 @@ func (t *leaderTerm) Commit(ctx context.Context, entries []*store.Entry) error {
 	if len(entries) == 0 {
 		return t.endOnError(t.node.commit(ctx, t.life, nil))
 	}
-	return t.endOnError(t.node.commit(ctx, t.life, &store.Command{Entries: entries}))
+	c := &store.Command{Entries: store.AsDecoded(entries)}
+	t.node.withRaft(func() { t.node.own = proposal{command: c} })
+	return t.endOnError(t.node.commit(ctx, t.life, c))
 }
 
 func (t *leaderTerm) Done() <-chan struct{} { return t.life.Done() }

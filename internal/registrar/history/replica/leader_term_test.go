@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -44,5 +45,17 @@ func TestLeaderTerm_outlastsAnOwnerWithoutRoomForKeys(t *testing.T) {
 			w.Fatalf("the next key gets %v", err)
 		}
 		w.check(leaderTerm.Commit(w.Context(), entries(waitingRun())))
+	})
+}
+
+func TestLeaderTerm_doesNotDecodeItsOwnCommit(t *testing.T) {
+	inGroup(t, 1, func(w *world, _ []*registrar) {
+		leaderTerm, _ := w.lead()
+		w.check(leaderTerm.Commit(w.Context(), entries(waitingRun())))
+		run := waitingRun()
+		w.check(leaderTerm.Commit(w.Context(), entries(run)))
+		if got, err := leaderTerm.Get(w.Context(), []identity.UUID{run.ID()}, true); err != nil || got[0] != run {
+			t.Errorf("the leader has a copy of its entry, or the error %v", err)
+		}
 	})
 }

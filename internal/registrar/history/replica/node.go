@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -57,6 +58,7 @@ type node struct {
 	endEpoch      context.CancelCauseFunc
 	endLeaderTerm context.CancelCauseFunc // Ends the last leader term.
 	results       map[uint64]chan uint64  // Each gets the index for a command or a read.
+	own           proposal                // The dispatcher's latest commit, until it is applied.
 	lastHeard     map[uint64]time.Time    // When members have last sent something.
 	votersNeeded  int                     // How many voters a leader must hear.
 	ledTerm       uint64                  // The last Raft term that it has led.
@@ -64,6 +66,12 @@ type node struct {
 	stalled       int                     // Ticks for which a committed entry has waited for the disk.
 	isFresh       bool                    // It has neither campaigned nor had a leader since its start.
 	isOutdated    bool                    // As of the last poll.
+}
+
+// A proposal is a command with its encoding, by which the leader knows it again in the log, and need not decode it.
+type proposal struct {
+	command *store.Command
+	data    []byte
 }
 
 // A nodeState is a node at one moment.
@@ -268,7 +276,7 @@ func (n *node) apply(e *raftpb.Entry) {
 	// The disk is making progress, so restart the count of ticks after which a leader with a stalled disk hands over.
 	// If no further entry follows, the idle timer saves the applied ones.
 	n.stalled = 0
-	n.idle.Reset(saveAfter)
+	n.idle.Reset(idleAfter)
 	// Wake those who wait for a certain entry to be applied.
 	n.progress.send()
 	if e.GetType() == raftpb.EntryConfChange {
@@ -288,21 +296,31 @@ func (n *node) apply(e *raftpb.Entry) {
 	if len(e.GetData()) == 0 {
 		return
 	}
-	var c store.Command
-	panicIfUnfit(store.Unmarshal(e.GetData(), &c))
+	c := n.decode(e.GetData())
 	// Another process may have encoded the command, so drop nil and malformed entries.
 	entries := store.Valid(c.Entries)
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
 		n.endLeaderTerm(errImported)
 	}
-	// Idempotency keys count toward their quota only once they are in the file, so the next save must write the applied
-	// entries too.
-	if slices.ContainsFunc(entries, (*store.Entry).HasKey) {
+	n.stage(entries, e.GetTerm(), c.IsImport)
+	// Idempotency keys count toward their quota only once they are in the file. So near that quota, the next save must
+	// write the applied entries too.
+	if slices.ContainsFunc(entries, (*store.Entry).HasKey) && n.s.file.IsShortOfKeyRoom() {
 		n.logOnlyUntil = time.Time{}
 	}
-	n.stage(entries, e.GetTerm(), c.IsImport)
 	// Wake the caller that proposed the command, if it waits on this node.
 	chans.TrySend(n.results[c.ID], e.GetIndex())
+}
+
+// decode returns the command in an entry of the log. n.mu is held.
+func (n *node) decode(data []byte) *store.Command {
+	if own := n.own; bytes.Equal(data, own.data) {
+		n.own = proposal{}
+		return own.command
+	}
+	c := new(store.Command)
+	panicIfUnfit(store.Unmarshal(data, c))
+	return c
 }
 
 // keepTicking gives Raft its messages and its time, until n stops.
@@ -404,6 +422,9 @@ func (n *node) commit(ctx, epoch context.Context, c *store.Command) error {
 		// A registrar hands its existing history to the group before it becomes a member, so such imports must work
 		// while the group still has too few voters.
 		case c != nil && (n.serves() || c.IsImport):
+			if c == n.own.command {
+				n.own.data = data
+			}
 			err = n.raft.Propose(data)
 		case n.serves():
 			err = nil

@@ -19,8 +19,9 @@ const (
 	minLog      = 1 << 20                // Bytes in memory.
 	maxLog      = 16 << 20               // The same, while a member needs them. Beyond that, it copies the file.
 	maxLag      = 256                    // By how many entries a member may be behind and still count as current.
-	saveAfter   = 100 * time.Millisecond // How long applied entries wait for others, with which they share pages.
-	maxUnsaved  = 128 << 10              // Beyond that many bytes, they wait no longer.
+	saveAfter   = time.Second            // How long applied entries wait for others, with which they share pages.
+	idleAfter   = 100 * time.Millisecond // They wait only this long if no other follows.
+	maxUnsaved  = 512 << 10              // Beyond that many bytes, they wait no longer.
 	saveTimeout = time.Minute            // A disk that takes longer counts as failed.
 )
 
@@ -62,7 +63,7 @@ type saver struct {
 }
 
 func newSaver(l store.Log) saver {
-	return saver{wake: make(chan struct{}, 1), idle: time.NewTimer(saveAfter), saved: l.LogState, firstUnsaved: l.Last + 1}
+	return saver{wake: make(chan struct{}, 1), idle: time.NewTimer(idleAfter), saved: l.LogState, firstUnsaved: l.Last + 1}
 }
 
 // loadLog fills Raft's in-memory log at a start. A snapshot stands for what is applied, and entries follow it. A member

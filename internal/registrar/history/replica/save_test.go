@@ -65,11 +65,31 @@ func TestSave_writesAChangeOfMembersAtOnce(t *testing.T) {
 	})
 }
 
-func TestSave_writesAKeyAtOnce(t *testing.T) {
-	wantFullSave(t, func(_ *world, _ *node, commit func(*store.Entry)) {
-		run := waitingRun()
-		run.Record.Key = journal.Hash{1}
-		commit(run)
+func TestSave_S5_writesKeysAtOnceOnlyNearTheirShare(t *testing.T) {
+	inGroup(t, 0, func(w *world, _ []*registrar) {
+		w.voters, w.file.Size = 1, 256<<10
+		r := w.start("r", w.TempDir())
+		w.settle()
+		leaderTerm, _ := w.lead()
+		waited := 0
+		for i := 0; ; i++ {
+			run := waitingRun()
+			run.Record.Key = journal.Hash{1, byte(i), byte(i >> 8)}
+			if leaderTerm.AdmitsKey(w.Context(), run.Owner()) != nil {
+				break
+			}
+			if i > int(w.file.Size)/512 { // No entry counts for less.
+				t.Fatal("keys take the whole size")
+			}
+			w.check(leaderTerm.Commit(w.Context(), entries(run)))
+			if holder := r.file.Holder(run.Record.Key); holder == nil || holder.Run != run.ID() {
+				t.Fatalf("the key of %v has the holder %+v", run.ID(), holder)
+			}
+			waited = max(waited, len(r.file.Log().Entries))
+		}
+		if waited < 10 {
+			t.Errorf("at most %d keys have waited in the log", waited)
+		}
 	})
 }
 

@@ -172,15 +172,16 @@ func TestCommit_L1_outlastsACrashWhileOnlyTheLogHasIt(t *testing.T) {
 		leaderTerm, _ := w.lead()
 		var runs []*store.Entry
 		longest := 0
-		for range 25 {
+		const perSave = int(2 * saveAfter / idleAfter) // So often it commits two entries within saveAfter.
+		for range 2*perSave + 5 {
 			run := waitingRun()
 			w.check(leaderTerm.Commit(w.Context(), entries(run)))
 			w.check(leaderTerm.Commit(w.Context(), entries(moved(run, "a"))))
 			runs, longest = append(runs, run), max(longest, len(r[0].file.Log().Entries))
-			w.pass(saveAfter / 10)
+			w.pass(idleAfter / 2)
 		}
-		if longest < 10 || longest > 25 {
-			t.Errorf("the log has had up to %d entries, want about the 20 that come in %v", longest, saveAfter)
+		if longest < perSave || longest > 2*perSave+5 {
+			t.Errorf("the log has had up to %d entries, want about the %d that come in %v", longest, 2*perSave, saveAfter)
 		}
 		w.crash(r[0])
 		w.restart(r[0])

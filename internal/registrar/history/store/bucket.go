@@ -34,9 +34,24 @@ func (t *txn) Bucket(name []byte) bucket {
 	if t.Tx == nil {
 		return bucket{}
 	}
+	for _, known := range t.opened {
+		if bytes.Equal(known.name, name) {
+			return bucket{known.bolt, t.pages}
+		}
+	}
 	// Names are keys of the root bucket. A write may merge a page with its neighbors, so it validates those too.
 	bucket{t.Cursor().Bucket(), t.pages}.validatePath(name, t.Writable())
-	return bucket{t.Tx.Bucket(name), t.pages}
+	b := t.Tx.Bucket(name)
+	if b != nil { // The transaction may still create it.
+		t.opened = append(t.opened, openedBucket{name, b})
+	}
+	return bucket{b, t.pages}
+}
+
+// An openedBucket is one that a transaction has found. The pages that lead to it stay as they are until the commit.
+type openedBucket struct {
+	name []byte
+	bolt *bolt.Bucket
 }
 
 // root returns the first page of b. It is 0 for a small bucket, which was checked with the page that holds it.
@@ -58,7 +73,10 @@ func (b bucket) Get(key []byte) []byte {
 	if b.bolt == nil {
 		return nil
 	}
-	b.validatePath(key, pathOnly)
+	// Only a transaction that writes has keys that its pages lack. Any other need not search twice.
+	if leaf := b.validatePath(key, pathOnly); leaf != nil && !b.bolt.Writable() {
+		return leaf.get(key)
+	}
 	return b.bolt.Get(key)
 }
 

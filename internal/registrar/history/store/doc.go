@@ -6,7 +6,7 @@
 //
 // format.go describes the file, keywords.go and sorted.go its indexes,
 // usage.go what each owner uses, and tally.go the counts of
-// batches. find.go reads, write.go and put.go write, and expire.go removes. clock.go has the time by which entries age.
+// batches. find.go and keys.go read, write.go and put.go write, and expire.go removes. clock.go has the time by which entries age.
 // pages.go and scrub.go find damage, and salvage.go rescues the rest of a damaged file. disk.go handles a full disk.
 // queue.go reads for the queue and for backups, log.go keeps the Raft log, copy.go compares stores, and format1.go
 // reads what 0.4 has left.

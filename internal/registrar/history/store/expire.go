@@ -126,9 +126,7 @@ func (t *txn) expire(age time.Duration, b *budget) error {
 		// copies from other registrars from bringing them back.
 		if u.isEmpty(t.state.Expired) {
 			// Storing an empty usage deletes it.
-			if err := t.setUsage(u); err != nil {
-				return err
-			}
+			t.setUsage(u)
 		}
 	}
 	return nil
@@ -191,7 +189,8 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	// The usage counts bytes for which the index has no row, so it is damaged. Correct it.
 	if !ok {
 		t.state.Bytes[c], u.bytes[c] = max(t.state.Bytes[c]-u.bytes[c], 0), 0
-		return u, t.setUsage(u)
+		t.setUsage(u)
+		return u, nil
 	}
 	isWhole, err := t.vacate(s, b)
 	// The stamp is the time from which an item's age counts. For the body of an unfinished run, which does not age, it
@@ -209,7 +208,8 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	case isWhole:
 		t.noteEviction(&u, stamp)
 	}
-	return u, cmp.Or(err, t.setUsage(u))
+	t.setUsage(u)
+	return u, err
 }
 
 // relieve makes room in a file of an earlier release whose disk is too full to build the index that normal expiry
@@ -248,7 +248,8 @@ func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
 			// Record that the owner's history no longer reaches back to this entry.
 			u := t.usage(e.owner())
 			t.noteEviction(&u, e.stamp)
-			err = cmp.Or(t.setUsage(u), t.remove(ids[i], e))
+			t.setUsage(u)
+			err = t.remove(ids[i], e)
 		}
 		b.spend(size)
 	}

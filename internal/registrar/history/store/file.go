@@ -274,6 +274,9 @@ func (f *file) update(write func(*txn) error) error {
 		if err := write(t); err != nil {
 			return err
 		}
+		if err := t.saveUsage(); err != nil {
+			return err
+		}
 		// By this id, the next start sees whether an earlier release wrote to the file without updating the state.
 		t.state.Tx = t.ID()
 		next = t.state

@@ -65,7 +65,8 @@ type header struct {
 const headerSize = 20
 
 func (h header) bytes() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(uint64Bytes(h.change), h.version), math.MaxInt64)
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, headerSize), h.change)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(b, h.version), math.MaxInt64)
 }
 
 // headerOf decodes the header that precedes a stored entry: the number of its last change (8 bytes) and its version
@@ -96,7 +97,8 @@ func (b body) putInto(r *journal.RunRecord) {
 const MaxEntries = 128 << 10
 
 var (
-	encoder = must.Get(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
+	// An id has the same encoding without its method MarshalBinary, which would allocate.
+	encoder = must.Get(cbor.EncOptions{Time: cbor.TimeUnixMicro, BinaryMarshaler: cbor.BinaryMarshalerNone}.EncMode())
 	decoder = must.Get(cbor.DecOptions{MaxNestedLevels: 16, MaxArrayElements: MaxEntries, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
 )
 
@@ -109,7 +111,7 @@ func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 // sealWithCRC encodes v after a checksum. bbolt has none for its values.
 func sealWithCRC(v any) []byte {
 	data := Marshal(v)
-	return append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(data)), data...)
+	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(data)), crc32.ChecksumIEEE(data)), data...)
 }
 
 // unsealWithCRC is the reverse of sealWithCRC. It reports false if data is damaged.
@@ -126,6 +128,9 @@ type txn struct {
 	bytesRead int      // Their size.
 	damaged   []Change // Those that were unreadable.
 	ends      []*Entry // The runs that it has ended.
+
+	opened       []openedBucket
+	changedUsage map[owner]usage // What saveUsage has yet to write.
 }
 
 // meta returns the number stored under key in the bucket meta, or zero if it is absent or malformed.
@@ -266,4 +271,6 @@ func (t *txn) index(of keyword) bucket {
 	return t.denseBucket(bucketLists)
 }
 
-func indexRow(of keyword, id identity.UUID) []byte { return append([]byte(of), id[:]...) }
+func indexRow(of keyword, id identity.UUID) []byte {
+	return append(append(make([]byte, 0, len(of)+len(id)), of...), id[:]...)
+}

@@ -157,6 +157,18 @@ func (l Log) unapplied() (entries []*Entry) {
 	return entries
 }
 
+// AsDecoded returns entries as another member decodes them from a [Command], apart from the precision of their times.
+func AsDecoded(entries []*Entry) []*Entry {
+	entries = slices.Clone(entries)
+	for i, e := range entries {
+		if e != nil && e.hasDamagedBody {
+			entries[i] = new(*e)
+			entries[i].hasDamagedBody = false
+		}
+	}
+	return entries
+}
+
 // Stage makes entries that Raft committed visible to readers, without causing a write. They reach the disk with the
 // next write other than [Store.ExtendLog]. Unlike other buffered entries, they are never dropped when the disk fails,
 // and the Raft log keeps them until the file has them (invariant S22).

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"slices"
 	"sort"
 )
 
@@ -277,6 +278,21 @@ func (g page) search(key []byte) int {
 	return max(0, sort.Search(g.len(), func(i int) bool { return bytes.Compare(g.key(i), key) > 0 })-1)
 }
 
+// get returns the value of key in the leaf g, or nil. As in bbolt, a nested bucket is no value.
+func (g page) get(key []byte) []byte {
+	i := g.search(key)
+	if g.len() == 0 || !bytes.Equal(g.key(i), key) || g.hasBucket(i) {
+		return nil
+	}
+	return slices.Clip(g.value(i))
+}
+
+// hasBucket reports whether element i of g is a nested bucket. A leaf element begins with its flags, and that is the only
+// flag.
+func (g page) hasBucket(i int) bool {
+	return g.isLeaf() && native.Uint32(g[pageHeader+i*elementSize:]) != 0
+}
+
 // isValid reports whether g is a leaf or a non-empty branch, whose elements lie within g and have strictly ascending
 // keys.
 func (g page) isValid() bool {
@@ -293,8 +309,7 @@ func (g page) isValid() bool {
 		if end > int64(len(g)) || bytes.Compare(g[key:value], last) <= 0 {
 			return false
 		}
-		// A leaf element begins with its flags, and the only flag marks a nested bucket.
-		if isBucket := g.isLeaf() && native.Uint32(g[pageHeader+i*elementSize:]) != 0; isBucket && !isValidBucket(g[value:end]) {
+		if g.hasBucket(i) && !isValidBucket(g[value:end]) {
 			return false
 		}
 		last = g[key:value]

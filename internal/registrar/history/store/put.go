@@ -132,9 +132,10 @@ func (t *txn) replace(old, e *item) (err error) {
 	head := stored{Entry: *e.withoutBody(), Stamp: e.stamp}
 	// The age is derived on each read from the stamp, the time of the last change.
 	head.Age = 0
+	var sealedBody []byte
 	if r := e.Record; r != nil && len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
-		head.HasBody = true
-		err = cmp.Or(err, t.denseBucket(bucketBodies).Put(id[:], sealWithCRC(body{r.Args, r.Result, r.Details, r.Output})))
+		head.HasBody, sealedBody = true, sealWithCRC(body{r.Args, r.Result, r.Details, r.Output})
+		err = cmp.Or(err, t.denseBucket(bucketBodies).Put(id[:], sealedBody))
 	} else if r != nil {
 		// With HasBody set and no body, the run keeps loading as damaged, until an intact copy replaces it. t.damaged
 		// collects the entries that need such a copy.
@@ -144,7 +145,9 @@ func (t *txn) replace(old, e *item) (err error) {
 		}
 		err = cmp.Or(err, t.denseBucket(bucketBodies).Delete(id[:]))
 	}
-	return cmp.Or(err, t.denseBucket(bucketEntries).Put(id[:], append(h.bytes(), sealWithCRC(head)...)), t.reindex(id, old.entry().keywords(), e.keywords()), t.addToUsage(e))
+	value := append(h.bytes(), sealWithCRC(head)...)
+	err = cmp.Or(err, t.denseBucket(bucketEntries).Put(id[:], value), t.reindex(id, old.entry().keywords(), e.keywords()))
+	return cmp.Or(err, t.addSizes(e, len(value), len(sealedBody)))
 }
 
 // logChange replaces the change old of an entry, and returns the number of the new one.
@@ -161,6 +164,9 @@ func changeValue(id identity.UUID, version uint32) []byte {
 // dropChange deletes row n of the bucket changes, which has one row for each entry. n comes from the entry's header,
 // which has no checksum. So the row is deleted only if it really begins with id.
 func (t *txn) dropChange(n uint64, id identity.UUID) error {
+	if n == 0 { // The entry is new.
+		return nil
+	}
 	if b := t.denseBucket(bucketChanges); bytes.HasPrefix(b.Get(uint64Bytes(n)), id[:]) {
 		return b.Delete(uint64Bytes(n))
 	}

@@ -65,9 +65,10 @@ type Store struct {
 	queue          []write    // What the writer has yet to do, the oldest first.
 	queuedBytes    int        // Bytes of the entries in queue.
 	unwrittenByID  map[identity.UUID]unwrittenEntry
-	failure        error  // Why the last write has failed, or nil.
-	newerFormatErr error  // Why a temporary file is used in place of that in cfg.Dir, or nil.
-	dropped        uint64 // How many entries were never written.
+	unwrittenKeys  map[journal.Hash]int // How many writes in queue name each idempotency key. It may be nil.
+	failure        error                // Why the last write has failed, or nil.
+	newerFormatErr error                // Why a temporary file is used in place of that in cfg.Dir, or nil.
+	dropped        uint64               // How many entries were never written.
 }
 
 // An unwrittenEntry is what the queue has of one id.

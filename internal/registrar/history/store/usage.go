@@ -2,7 +2,10 @@ package store
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -30,7 +33,8 @@ type owner [6]byte
 
 func ownerOf(name string) owner {
 	name, _, _ = strings.Cut(name, "/")
-	return owner([]byte(hashedKeyword("", name)))
+	sum := sha256.Sum256([]byte(name))
+	return owner(sum[:])
 }
 
 // owner returns the hashed owner whose usage includes e. Events of ends that nobody asked for, such as that of an actor
@@ -161,7 +165,12 @@ func usageOf(of owner, value []byte) usage {
 	return u
 }
 
-func (t *txn) usage(of owner) usage { return usageOf(of, t.Bucket(bucketUsage).Get(of[:])) }
+func (t *txn) usage(of owner) usage {
+	if u, ok := t.changedUsage[of]; ok {
+		return u
+	}
+	return usageOf(of, t.Bucket(bucketUsage).Get(bytes.Clone(of[:]))) // Otherwise each call would move of to the heap.
+}
 
 // usages returns how much of the file each owner uses. It panics with a [*brokenError] if a key is malformed.
 func (t *txn) usages() (all []usage) {
@@ -170,8 +179,16 @@ func (t *txn) usages() (all []usage) {
 		if len(k) != len(owner{}) {
 			panicDamaged("a usage has the key %x", k)
 		}
-		all = append(all, usageOf(owner(k), v))
+		if _, isChanged := t.changedUsage[owner(k)]; !isChanged {
+			all = append(all, usageOf(owner(k), v))
+		}
 	}
+	for _, u := range t.changedUsage {
+		if !u.isEmpty(t.state.Expired) {
+			all = append(all, u)
+		}
+	}
+	slices.SortFunc(all, func(a, b usage) int { return bytes.Compare(a.owner[:], b.owner[:]) })
 	return all
 }
 
@@ -180,10 +197,26 @@ func (u *usage) isEmpty(expired moment) bool {
 	return u.bytes == [classes]int64{} && max(u.evicted, u.stripped) <= expired
 }
 
-// setUsage stores the usage of an owner as varints: the bytes at each eviction priority, the time of the newest evicted
+// setUsage changes the usage of an owner. Each entry changes it several times, so it is written only once, by saveUsage.
+func (t *txn) setUsage(u usage) {
+	if t.changedUsage == nil {
+		t.changedUsage = make(map[owner]usage)
+	}
+	t.changedUsage[u.owner] = u
+}
+
+// saveUsage writes what setUsage has changed.
+func (t *txn) saveUsage() (err error) {
+	for _, u := range t.changedUsage {
+		err = cmp.Or(err, t.putUsage(u))
+	}
+	return err
+}
+
+// putUsage stores the usage of an owner as varints: the bytes at each eviction priority, the time of the newest evicted
 // entry, and that of the newest run that was stripped of its arguments and output. It deletes the row if the owner uses
 // no bytes, and all that was evicted would have expired by now.
-func (t *txn) setUsage(u usage) error {
+func (t *txn) putUsage(u usage) error {
 	if u.isEmpty(t.state.Expired) {
 		return t.Bucket(bucketUsage).Delete(u.owner[:])
 	}
@@ -229,7 +262,8 @@ func (t *txn) setSlot(s slot, size int) (err error) {
 	u := t.usage(s.owner)
 	u.bytes[s.class] = max(u.bytes[s.class]+delta, 0)
 	t.state.Bytes[s.class] = max(t.state.Bytes[s.class]+delta, 0)
-	return t.setUsage(u)
+	t.setUsage(u)
+	return nil
 }
 
 // overhead is roughly how many bytes an entry takes in the indexes and in pages that are not full.
@@ -238,6 +272,12 @@ const overhead = 512
 // addToUsage adds an entry to the eviction index and to its owner's usage. The body of a run (its arguments, result and
 // output) gets a row of its own, because it is evicted earlier.
 func (t *txn) addToUsage(e *item) error {
+	id := e.ID()
+	return t.addSizes(e, len(t.Bucket(bucketEntries).Get(id[:])), len(t.Bucket(bucketBodies).Get(id[:])))
+}
+
+// addSizes is addToUsage for a caller that knows how many bytes the file has for e and for its body.
+func (t *txn) addSizes(e *item, headSize, bodySize int) error {
 	s := slot{e.owner(), t.state.classOf(e.Entry, e.stamp), e.stamp, e.ID()}
 	// An entry with an idempotency key is in the class keyed, which is safe from eviction, until the key expires. It
 	// then moves to the class of ordinary entries (plain), and the size zero deletes any row that it still has as
@@ -248,11 +288,11 @@ func (t *txn) addToUsage(e *item) error {
 		}
 	}
 	// overhead estimates the room that e takes in the indexes. Only runs, which have a Record, have a body.
-	if err := t.setSlot(s, overhead+len(t.Bucket(bucketEntries).Get(s.id[:]))); err != nil || e.Record == nil {
+	if err := t.setSlot(s, overhead+headSize); err != nil || e.Record == nil {
 		return err
 	}
 	s.class = bodyClass(e.stamp)
-	return t.setSlot(s, len(t.Bucket(bucketBodies).Get(s.id[:])))
+	return t.setSlot(s, bodySize)
 }
 
 // removeFromUsage removes e from the eviction index and from the bytes that its owner uses. The index is keyed by

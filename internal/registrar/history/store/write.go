@@ -134,6 +134,7 @@ func (s *Store) push(w write) {
 	old := s.unwrittenByID[id]
 	s.unwrittenByID[id] = unwrittenEntry{Merge(old.merged, w.entry.WithoutSpent()), old.writes + 1}
 	s.queuedBytes += w.entry.Size()
+	s.countKey(w.entry, +1)
 	s.queue = append(s.queue, w)
 }
 
@@ -146,6 +147,7 @@ func (s *Store) finish(w write, err error) {
 		return
 	}
 	s.queuedBytes -= w.entry.Size()
+	s.countKey(w.entry, -1)
 	id := w.entry.ID()
 	if old := s.unwrittenByID[id]; old.writes > 1 {
 		s.unwrittenByID[id] = unwrittenEntry{old.merged, old.writes - 1}
