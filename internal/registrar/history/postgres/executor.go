@@ -102,6 +102,7 @@ func (e executor) send(ctx context.Context, add func(*pgx.Batch)) error {
 	b.Queue(settings + e.extraSettings)
 	add(&b)
 	return e.use(ctx, func(e executor) error {
+		registerArrays(e.conn.TypeMap())
 		// Only a direct connection has this set of the statements that it has prepared.
 		prepared, isDirect := e.conn.PgConn().CustomData()[preparedKey].(map[string]bool)
 		for _, q := range b.QueuedQueries {

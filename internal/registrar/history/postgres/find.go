@@ -187,7 +187,7 @@ func candidates(q *journal.RunQuery, limit int, roots ...identity.UUID) (sql str
 	f := &filter{args: []any{limit}}
 	f.addTrees(roots)
 	// Owners are indexed by the first part of their name (account, alice) and the first two (subaccount, alice/bob).
-	if sub := subaccountOf(q.By); sub != nil {
+	if sub := subaccountOf(q.By); sub != "" {
 		f.add(`subaccount = ?`, sub)
 	} else if q.By != "" {
 		f.add(`kind = 'run' AND account = ?`, account(q.By))

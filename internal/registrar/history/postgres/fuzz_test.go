@@ -32,8 +32,13 @@ func FuzzRow_canBeWrittenAgain(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for i, v := range (row{Entry: e}).values() {
-			if got, ok := v.(string); ok && (!utf8.ValidString(got) || strings.Contains(got, "\x00")) {
+		values := newTable()
+		row{Entry: e}.addTo(values)
+		for i, a := range values.arrays {
+			if a.len != 1 {
+				t.Fatalf("the column %s has %d values", columns[i].name, a.len)
+			}
+			if got := string(a.data[4:]); columns[i].typ == "text" && (!utf8.ValidString(got) || strings.Contains(got, "\x00")) {
 				t.Errorf("PostgreSQL refuses %q for the column %s", got, columns[i].name)
 			}
 		}

@@ -31,7 +31,7 @@ type row struct {
 	isEnd   bool // Writing it ends a run.
 }
 
-// columns are those that a write sets, in the order of [row.values].
+// columns are those that a write sets, in the order of [row.addTo].
 var columns = [...]struct{ name, typ string }{
 	{"id", "uuid"},
 	{"version", "bigint"},
@@ -68,25 +68,27 @@ var columns = [...]struct{ name, typ string }{
 	{"body", "bytea"},
 }
 
-// values returns the values that store r in tandem_entries, in the order of columns. The last two, head and body,
+// addTo adds to t the values that store r in tandem_entries, in the order of columns. The last two, head and body,
 // encode the entry. The others serve indexes and people, and are NULL where they do not apply to its kind.
-func (r row) values() [len(columns)]any {
+func (r row) addTo(t *table) {
 	var kind, state, subjects, words string
 	var run journal.Run
 	var claimed identity.UUID
-	var key, requested, priority, exit any
+	var key []byte
+	var requested time.Time
+	var exit int
 	switch {
 	case r.Record != nil:
 		kind = "run"
 		state = r.State()
 		run = r.Record.Run
-		requested, priority = timeOrNull(identity.Born(r.SortKey())), int64(run.Priority)
+		requested = identity.Born(r.SortKey())
 		// The id has no valid time. The column must be set anyway, or the index of id suffixes would omit the run.
-		if requested == nil {
+		if !isPlausible(requested) {
 			requested = time.Unix(0, 0)
 		}
 		if run.Exit != nil {
-			exit = int64(*run.Exit)
+			exit = *run.Exit
 		}
 		if r.Record.Key != (journal.Hash{}) {
 			key = r.Record.Key[:]
@@ -122,14 +124,35 @@ func (r row) values() [len(columns)]any {
 	// removal, and HasKey keeps it for as long as idempotency keys last. Restored warns that the run may have begun or
 	// ended since this record, as after a restore from a backup. The constant false is the column offered, which only
 	// release 0.4 sets.
-	return [...]any{
-		uuid(r.ID()), int64(r.Version()), r.follows, r.IsPinned(), r.HasKey(), false, r.Restored,
-		kind, text(state, maxIndexed), accountOf(r.Entry), subaccountOf(run.By), text(run.Label, maxIndexed),
-		uuidOrNull(run.Batch), uuidOrNull(run.Node.UUID), key, uuidOrNull(claimed), text(subjects, maxText),
-		text(run.By, maxText), text(run.Actor.Name, maxText), text(run.Endpoint, maxText), text(run.Node.Name, maxText), text(run.Group, maxText),
-		priority, requested, timeOrNull(run.Begun), timeOrNull(run.Ended), exit, text(run.Reason, maxText),
-		text(string(run.Ancestors), maxText), text(words, maxText), uuidOrNull(r.SortID), head, body,
+	t.bytes(new(r.ID())[:])
+	t.number(int64(r.Version()), true)
+	t.number(r.follows.Int64, r.follows.Valid)
+	for _, is := range [...]bool{r.IsPinned(), r.HasKey(), false, r.Restored} {
+		t.boolean(is)
 	}
+	t.validText(kind)
+	t.text(state, maxIndexed)
+	t.validText(accountOf(r.Entry))
+	t.text(subaccountOf(run.By), maxText)
+	t.text(run.Label, maxIndexed)
+	t.id(run.Batch)
+	t.id(run.Node.UUID)
+	t.bytes(key)
+	t.id(claimed)
+	for _, s := range [...]string{subjects, run.By, run.Actor.Name, run.Endpoint, run.Node.Name, run.Group} {
+		t.text(s, maxText)
+	}
+	t.number(int64(run.Priority), r.Record != nil)
+	t.time(requested)
+	t.time(run.Begun)
+	t.time(run.Ended)
+	t.number(int64(exit), run.Exit != nil)
+	for _, s := range [...]string{run.Reason, string(run.Ancestors), words} {
+		t.text(s, maxText)
+	}
+	t.id(r.SortID)
+	t.bytes(head)
+	t.bytes(body)
 }
 
 // sanitizeText returns the start of s as a text that PostgreSQL takes.
@@ -137,17 +160,12 @@ func sanitizeText(s string, size int) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s[:min(len(s), size)], "\uFFFD"), "\x00", "\uFFFD")
 }
 
-// text returns s as a valid value of at most about size bytes for a text column, or nil (NULL) if s is empty.
-func text(s string, size int) any {
-	if s == "" {
-		return nil
-	}
-	return sanitizeText(s, size)
-}
+// isPlausible reports whether t is fit for a timestamp column. The zero time is not.
+func isPlausible(t time.Time) bool { return t.Year() >= 1970 && t.Year() <= 9999 }
 
 // timeOrNull returns t for a timestamp column, or nil (NULL) if t is zero or implausible.
 func timeOrNull(t time.Time) any {
-	if t.Year() < 1970 || t.Year() > 9999 {
+	if !isPlausible(t) {
 		return nil
 	}
 	return t
@@ -190,14 +208,15 @@ func accountOf(e *store.Entry) string {
 	return account(e.Owner())
 }
 
-// subaccountOf returns the first two parts of an owner's name, such as alice/bob for alice/bob/x. It returns nil (NULL)
-// if the name has only one part.
-func subaccountOf(owner string) any {
-	parts := strings.SplitN(owner, "/", 3)
-	if len(parts) < 2 {
-		return nil
+// subaccountOf returns the first two parts of an owner's name, such as alice/bob for alice/bob/x. It returns "" if the
+// name has only one part.
+func subaccountOf(owner string) string {
+	first, rest, ok := strings.Cut(owner, "/")
+	if !ok {
+		return ""
 	}
-	return sanitizeText(parts[0]+"/"+parts[1], maxIndexed)
+	second, _, _ := strings.Cut(rest, "/")
+	return sanitizeText(first+"/"+second, maxIndexed)
 }
 
 // A head is an entry without its body. The limit on the size removes a body, and leaves the head as it is.
@@ -221,23 +240,23 @@ type body struct {
 // delete; it is nil if there is none. The head already says what the record will lack then, so that deleting the body
 // needs no rewrite.
 func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
-	lean := *e
-	h := head{Entry: &lean}
+	var h head
+	if e.Record != nil {
+		h.Entry = e.Stripped()
+	} else {
+		h.Entry = new(*e)
+	}
+	lean := h.Entry
 	// The age is derived from the column changed on each read.
 	lean.Age = 0
-	switch {
-	case e.Record != nil:
-		r, stripped := *e.Record, e.Stripped().Record
+	switch r := e.Record; {
+	case r != nil:
 		if len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
 			encodedBody = store.Marshal(body{Args: r.Args, Result: r.Result, Details: r.Details, Output: r.Output})
 		}
-		r.Args = nil
-		r.Result = nil
-		r.Details = nil
-		r.Output = nil
-		lean.Record = &r
-		h.NoArgs = stripped.NoArgs
-		h.NoResult = stripped.NoResult
+		// While the row has its body, the record has its own flags.
+		h.NoArgs, h.NoResult = lean.Record.NoArgs, lean.Record.NoResult
+		lean.Record.NoArgs, lean.Record.NoResult, lean.Record.Cut = r.NoArgs, r.NoResult, r.Cut
 	// A note holds other data, such as a schedule. Only a piece of a large request (NotePart) goes into the body.
 	case e.Note != nil && e.Note.Kind == store.NotePart && len(e.Note.Data) > 0:
 		n := *e.Note

@@ -161,45 +161,36 @@ var upsert = sync.OnceValue(func() string {
 func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (left []*store.Entry, err error) {
 	// All writers lock rows in the order of their ids, so that they do not deadlock.
 	slices.SortFunc(rows, func(a, b row) int { return bytes.Compare(new(a.ID())[:], new(b.ID())[:]) })
-	// The statement takes one array for each column. That of a column without values is NULL, which unnest pads.
 	ages := make(pgtype.FlatArray[pgtype.Interval], len(rows))
-	var arrays [len(columns)]pgtype.FlatArray[any]
+	values := newTable()
+	defer tables.Put(values)
 	for i, r := range rows {
 		// Leave out what the queue no longer needs, such as the request of a run that has started.
 		r.Entry = r.WithoutSpent()
 		// The age is the time since the entry's last change, and is zero for a new entry.
 		ages[i] = pgtype.Interval{Microseconds: max(r.age, 0).Microseconds(), Valid: true}
-		for c, value := range r.values() {
-			if value == nil {
-				continue
-			}
-			if arrays[c] == nil {
-				arrays[c] = make([]any, len(rows))
-			}
-			arrays[c][i] = value
-		}
+		r.addTo(values)
 	}
 	// The first argument is the id of the leader term. NULL writes without checking one.
-	args := []any{nil, ages}
-	for _, array := range arrays {
-		args = append(args, array)
-	}
-	var written [][16]byte
+	args := append([]any{nil, ages}, values.arguments()...)
+	isWritten := make(map[identity.UUID]bool, len(rows))
 	statements := func(b *pgx.Batch) {
 		if s.leaderTerm != nil {
 			// Number the commit, so that registrars notice if the database loses it. This fails if the term is over.
 			s.leaderTerm.addStamp(b)
 			args[0] = uuid(s.leaderTerm.id)
 		}
-		b.Queue(upsert(), args...).Query(func(ids pgx.Rows) (err error) {
-			written, err = pgx.CollectRows(ids, pgx.RowTo[[16]byte])
+		b.Queue(upsert(), args...).Query(func(ids pgx.Rows) error {
+			clear(isWritten) // An earlier try was rolled back.
+			var id pgtype.UUID
+			_, err := pgx.ForEachRow(ids, []any{&id}, func() error { isWritten[id.Bytes] = true; return nil })
 			return err
 		})
 	}
 	if err := retryOnLockError(ctx, s.db, func() error { return s.db.send(ctx, statements) }); err != nil {
 		return nil, err
 	}
-	isWritten, isLeft := idSet(written), make(map[identity.UUID]bool)
+	isLeft := make(map[identity.UUID]bool)
 	for _, r := range rows {
 		if id := r.ID(); !isWritten[id] {
 			isLeft[id] = true
@@ -208,14 +199,6 @@ func (s saver) write(ctx context.Context, rows []row, entries []*store.Entry) (l
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(entries), func(e *store.Entry) bool { return len(isLeft) == 0 || !isLeft[e.ID()] }), nil
-}
-
-func idSet(ids [][16]byte) map[identity.UUID]bool {
-	set := make(map[identity.UUID]bool, len(ids))
-	for _, id := range ids {
-		set[id] = true
-	}
-	return set
 }
 
 // A batch has at most one entry for each id.
