@@ -18,6 +18,29 @@ type pick struct {
 	rank     int // Its position among the runs of the round.
 }
 
+// A budget says how many more runs fit into the commit of a round, and into one of its answers.
+type budget struct {
+	runs, bytes int           // Of the commit.
+	inAnswer    map[*call]int // The bytes that each answer has so far.
+	maxAnswer   int
+}
+
+// fits reports whether c may get one more run of that weight. An answer always has room for its first.
+func (b *budget) fits(c *call, weight int) bool {
+	fitsAnswer := b.inAnswer[c] == 0 || b.inAnswer[c]+min(weight, maxAnswerWeight) <= b.maxAnswer
+	return fitsAnswer && b.runs > 0 && b.bytes >= weight
+}
+
+func (b *budget) spend(c *call, weight int) {
+	b.runs--
+	b.bytes -= weight
+	b.inAnswer[c] += min(weight, maxAnswerWeight)
+}
+
+// maxAnswerWeight is the most that a run takes in an answer: a request of up to MaxInline bytes, and as much again for
+// the rest.
+const maxAnswerWeight = 2 * queue.MaxInline
+
 // take picks runs for the free workers that nodes report in calls, and removes them from the dispatch order. The number
 // is limited by the size of an answer, and by how many assignments one commit may have. A node on which runs keep
 // failing is throttled (isFree is false), and gets at most one trial run.
@@ -26,9 +49,8 @@ type pick struct {
 func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 	taken := make(map[identity.UUID]pick)
 	var prefetches []prefetchWant
+	room := &budget{runs: roundRuns, bytes: roundAssigned * maxWeight, inAnswer: make(map[*call]int), maxAnswer: s.cfg.Bus.MaxPayload()}
 	for c, x := range callsOf[*queue.Exchange](calls) {
-		// Each assignment carries a request of up to MaxInline bytes. As much again is allowed for the rest of it.
-		roomInAnswer := max(1, s.cfg.Bus.MaxPayload()/(2*queue.MaxInline))
 		// A want asks for runs from one subqueue, which has the runs of one owner for one actor name.
 		for i, w := range x.Wants {
 			subqueue := order.Subqueue(w.Subqueue)
@@ -40,13 +62,15 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 			if !s.witnesses.isWaiting() && !isNeedlessProxy {
 				n, isFree = s.health.Allow(s.round.now, subqueue, w.Actor.Node, w.Workers)
 			}
-			for ; n > 0 && roomInAnswer > 0 && len(taken) < roundAssigned; n, roomInAnswer = n-1, roomInAnswer-1 {
+			weight := s.usage.weightIn(w.Subqueue)
+			for ; n > 0 && room.fits(c, weight); n-- {
 				id, ok := s.takeFor(&w, isFree)
 				if !ok {
 					break
 				}
 				// Remember who asked for the run, and the order in which the runs were picked.
 				taken[id] = pick{c, x, i, len(taken)}
+				room.spend(c, weight)
 			}
 			// Count the runs that could still start, for the endpoints that this actor serves.
 			left := 0
@@ -59,7 +83,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 			// An actor that emptied the subqueue stops asking, and must be notified again when more runs arrive.
 			s.offers.noteWant(&w, isFree && left == 0)
 			if w.Prefetch > 0 && left > 0 {
-				prefetches = append(prefetches, prefetchWant{pick{call: c, exchange: x, want: i}, w.Endpoints, &roomInAnswer})
+				prefetches = append(prefetches, prefetchWant{pick{call: c, exchange: x, want: i}, w.Endpoints, weight})
 			}
 		}
 	}
@@ -68,7 +92,7 @@ func (s *queueState) take(calls []*call) map[identity.UUID]pick {
 		s.prefetch.recall(false /* no maintenance */)
 	}
 	for _, p := range prefetches {
-		s.prefetch.take(p, taken)
+		s.prefetch.take(p, room, taken)
 	}
 	return taken
 }

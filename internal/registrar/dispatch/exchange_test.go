@@ -1,9 +1,11 @@
 package dispatch
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -30,6 +32,7 @@ func TestExchange_Q2SkipsARunThatNoLongerWaitsInTheStore(t *testing.T) {
 			inWorld(t, func(w *world) {
 				a := w.join("a", "job")
 				first, next := w.add(inGroup), w.add(inGroup)
+				w.pass(prefetchLifetime)
 				change(w, *w.run(first))
 				w.takes(a)
 				w.takes(a, next)
@@ -52,6 +55,41 @@ func TestExchange_onlyASuccessClearsAFailingNode(t *testing.T) {
 		w.ask(w.ends(runs[1], journal.RunOK))
 		if got := w.status().Queues[0].Failing; got != nil {
 			w.Errorf("after a success, the failing nodes are %q, want none", got)
+		}
+	})
+}
+
+func TestExchange_bringsAsManyRunsAsFitIntoAnAnswer(t *testing.T) {
+	t.Parallel()
+	for size, want := range map[int]int{10: roundRuns, 4 << 10: 80, queue.MaxInline: 32} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				a := w.join("a", "job")
+				w.add()
+				for range roundRuns {
+					w.add(func(a *queue.Add) { a.Waiting.Request = make([]byte, size) })
+				}
+				answer := w.ask(wants(a, 2*roundRuns))
+				if n, bytes := len(answer.Assigned), len(queue.Marshal(answer)); n < want || bytes > w.cfg.Bus.MaxPayload() {
+					t.Errorf("the answer has %d runs in %d bytes, want at least %d runs that fit", n, bytes, want)
+				}
+			})
+		})
+	}
+}
+
+func TestExchange_assignsFewLargeRunsInOneCommit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		for range 2 * roundAssigned {
+			w.add(func(a *queue.Add) { a.Record.Args = make([]byte, journal.MaxRecordArgs) })
+		}
+		assigned := 0
+		for _, answer := range w.round(wants(a, 32), wants(a, 32), wants(a, 32), wants(a, 32)) {
+			assigned += len(answer.Assigned)
+		}
+		if assigned != roundAssigned {
+			t.Errorf("one commit has assigned %d large runs, want %d", assigned, roundAssigned)
 		}
 	})
 }

@@ -135,7 +135,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	s.replace()
 	taken := s.take(calls)
 	// One read fetches the picked runs, and those that s.bulk changes below.
-	if err := s.round.readTaken(ctx, s.order, taken, s.bulk.nextRuns()); err != nil {
+	if err := s.round.readTaken(ctx, taken, s.bulk.nextRuns()); err != nil {
 		return err
 	}
 	s.assign(taken)
@@ -157,7 +157,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	}
 	s.sendResults(calls, isMaintenanceDue)
 	s.spans.export()
-	return nil
+	return s.readAhead(ctx, taken)
 }
 
 // prepare runs before the dispatcher handles calls, a set of requests that share one commit. It reads their idempotency

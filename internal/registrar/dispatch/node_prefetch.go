@@ -36,11 +36,11 @@ func newPrefetchTable(rd *round, o *order.Machine, health *order.Health, pools *
 type prefetchWant struct {
 	pick
 	endpoints []string // As the order names them.
-	room      *int     // How many more runs fit into the answer.
+	weight    int      // No run of its subqueue has more.
 }
 
 // take adds runs for p to taken. It follows the picks for all free workers of the round, which must not lose room to it.
-func (pt *prefetchTable) take(p prefetchWant, taken map[identity.UUID]pick) {
+func (pt *prefetchTable) take(p prefetchWant, room *budget, taken map[identity.UUID]pick) {
 	w := &p.exchange.Wants[p.want]
 	subqueue := order.Subqueue(w.Subqueue)
 	if pt.health.IsSuspect(subqueue, w.Actor.Node) || pt.isRecalled(p.exchange.Node, w.Subqueue) {
@@ -51,13 +51,13 @@ func (pt *prefetchTable) take(p prefetchWant, taken map[identity.UUID]pick) {
 		return k.CanWaitAtNode && asksForPrefetch(w, k.Endpoint) && pt.order.MayPrefetch(k, spare+1)
 	}
 	left := &p.call.answer.Left[p.want]
-	for range min(w.Prefetch, queue.MaxPrefetch, *p.room, roundAssigned-len(taken)) {
+	for n := min(w.Prefetch, queue.MaxPrefetch); n > 0 && room.fits(p.call, p.weight); n-- {
 		id, kind, ok := pt.order.TakeIf(subqueue, p.endpoints, accepts)
 		if !ok {
 			break
 		}
 		taken[id] = pick{p.call, p.exchange, p.want, len(taken)}
-		*p.room--
+		room.spend(p.call, p.weight)
 		*left = max(0, *left-1)
 		if pt.given[kind] == nil {
 			pt.given[kind] = make(map[identity.NodeID]time.Time)

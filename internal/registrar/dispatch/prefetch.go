@@ -7,83 +7,138 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Workers are idle while their node waits for a round. So one read also gets the next runs of the subqueues that move
-// fast.
+// Workers are idle while their node waits for a round. So the next runs of the subqueues that move fast are read
+// between two rounds, while the nodes work.
 
 // Limits of reading ahead.
 const (
-	maxPrefetchRuns  = 32                     // In one read.
-	maxPrefetchBytes = 2 << 20                // Of all that was read within prefetchLifetime. Beyond that, runs are read in their turn.
-	prefetchLifetime = 250 * time.Millisecond // After this, the next round drops the entries.
+	maxPrefetchRuns  = roundRuns              // In one read.
+	maxPrefetchBytes = 2 << 20                // Of the cache. Beyond that, runs are read in their turn.
+	prefetchLifetime = 250 * time.Millisecond // An entry is dropped after one to two times as long.
 )
 
 // A prefetchCache has the entries of waiting runs that are new, or were read before their turn. No node has ever had
 // these runs, so only this term changes them.
 type prefetchCache struct {
-	since   time.Time
-	entries map[identity.UUID]*store.Entry
+	order   *order.Machine
+	entries map[identity.UUID]prefetched
 	bytes   int
-	taken   map[order.Subqueue]int // How many runs each subqueue has given to nodes. No more than that are read ahead.
+
+	since time.Time              // When the following were cleared.
+	taken map[order.Subqueue]int // How many runs each subqueue has given to nodes. Fewer than that are read ahead.
+	unfit map[identity.UUID]bool // The runs that were read in vain.
 }
 
-// expire drops all that a has, if that is old.
+// A prefetched is an entry of the cache.
+type prefetched struct {
+	*store.Entry
+	at time.Time
+}
+
+func newPrefetchCache(o *order.Machine) prefetchCache {
+	return prefetchCache{
+		order: o, entries: make(map[identity.UUID]prefetched), taken: make(map[order.Subqueue]int), unfit: make(map[identity.UUID]bool),
+	}
+}
+
+// expire drops what is old.
 func (a *prefetchCache) expire(now time.Time) {
-	if now.Sub(a.since) >= prefetchLifetime {
-		*a = prefetchCache{since: now, entries: make(map[identity.UUID]*store.Entry), taken: make(map[order.Subqueue]int)}
+	if now.Sub(a.since) < prefetchLifetime {
+		return
+	}
+	a.since = now
+	clear(a.taken)
+	clear(a.unfit)
+	for id, e := range a.entries {
+		if now.Sub(e.at) >= prefetchLifetime {
+			a.remove(id)
+		}
 	}
 }
 
-func (a *prefetchCache) has(id identity.UUID) bool { return a.entries[id] != nil }
+func (a *prefetchCache) put(e *store.Entry) {
+	a.remove(e.ID())
+	a.entries[e.ID()] = prefetched{e, time.Now()}
+	a.bytes += e.Size()
+}
 
-// keepNew adds a run that was just written, if its subqueue moves fast. Behind a backlog, its turn comes too late, so
-// half of the room is left to the runs that are read ahead.
+func (a *prefetchCache) remove(id identity.UUID) {
+	if e, ok := a.entries[id]; ok {
+		a.bytes -= e.Size()
+		delete(a.entries, id)
+	}
+}
+
+// wasRead reports whether another read of the run id would add nothing to a.
+func (a *prefetchCache) wasRead(id identity.UUID) bool {
+	return a.entries[id].Entry != nil || a.unfit[id]
+}
+
+// keepNew adds a run that was just written, if it is the next of its subqueue or that moves fast. Behind a backlog, its
+// turn comes too late, so half of the room is left to the runs that are read ahead.
 func (a *prefetchCache) keepNew(e *store.Entry) {
-	if a.taken[order.Subqueue(subqueueOf(&e.Record.Run))] > 0 && a.bytes < maxPrefetchBytes/2 && isCacheable(e) {
-		a.entries[e.ID()] = e
-		a.bytes += e.Size()
+	subqueue := order.Subqueue(subqueueOf(&e.Record.Run))
+	beginsSoon := a.taken[subqueue] > 0 || !a.order.HasReady(subqueue)
+	if beginsSoon && a.bytes < maxPrefetchBytes/2 && isCacheable(e) {
+		a.put(e)
 	}
 }
 
-// readTaken loads the runs that were picked for nodes into rd.entries. The same read fetches others, the runs that a
-// request is about to change in bulk. Picked runs come from the prefetch cache if possible.
-//
-// On a miss, the read also prefetches the next runs of one subqueue (one owner's runs for one actor name), if the cache
-// has room. It prefetches no more runs than that subqueue recently handed out, so slow subqueues cost nothing extra. A
-// run is cached only if the copy stays valid: no node can change it, and it has no uncommitted write.
-func (rd *round) readTaken(ctx context.Context, o *order.Machine, taken map[identity.UUID]pick, others []identity.UUID) error {
-	cache := &rd.ahead
-	var toPrefetch []identity.UUID
-	for id, picked := range taken {
-		// w is the item in the node's request for runs that this run was picked for.
+// readTaken loads the runs that were picked for nodes into rd.entries, from the cache if possible. The same read
+// fetches others, the runs that a request is about to change in bulk.
+func (rd *round) readTaken(ctx context.Context, taken map[identity.UUID]pick, others []identity.UUID) error {
+	for id := range taken {
+		cached, isCached := rd.ahead.entries[id]
+		if _, isRead := rd.entries[id]; isCached && !isRead {
+			rd.entries[id] = cached.Entry
+		}
+	}
+	return rd.read(ctx, append(slices.Collect(maps.Keys(taken)), others...))
+}
+
+// readAhead fills the cache after the commit of a round that has picked the runs taken. It reads for the subqueues that
+// could not serve another such round from the cache. It reads fewer runs than these have lately given to nodes, so slow
+// subqueues cost nothing extra.
+func (s *queueState) readAhead(ctx context.Context, taken map[identity.UUID]pick) error {
+	cache := &s.round.ahead
+	counts := make(map[*queue.Want]int)
+	for _, picked := range taken {
 		w := &picked.exchange.Wants[picked.want]
-		subqueue := order.Subqueue(w.Subqueue)
-		if _, isRead := rd.entries[id]; isRead {
+		counts[w]++
+		cache.taken[order.Subqueue(w.Subqueue)]++
+	}
+	wanted, room := make(map[identity.UUID]bool), maxPrefetchBytes-cache.bytes
+	for w, n := range counts {
+		subqueue, weight := order.Subqueue(w.Subqueue), s.usage.weightIn(w.Subqueue)
+		if len(slices.DeleteFunc(s.order.Next(subqueue, w.Endpoints, n), cache.wasRead)) == 0 {
 			continue
 		}
-		switch {
-		case cache.has(id):
-			rd.entries[id] = cache.entries[id]
-		case len(toPrefetch) == 0 && cache.bytes < maxPrefetchBytes:
-			toPrefetch = slices.DeleteFunc(o.Next(subqueue, w.Endpoints, min(cache.taken[subqueue], maxPrefetchRuns)), cache.has)
+		for _, id := range s.order.Next(subqueue, w.Endpoints, min(cache.taken[subqueue]-1, maxPrefetchRuns)) {
+			hasRoom := room >= weight && len(wanted) < maxPrefetchRuns
+			if hasRoom && !wanted[id] && !cache.wasRead(id) {
+				wanted[id] = true
+				room -= weight
+			}
 		}
 	}
-	for _, picked := range taken {
-		cache.taken[order.Subqueue(picked.exchange.Wants[picked.want].Subqueue)]++
+	if len(wanted) == 0 {
+		return nil
 	}
-	if err := rd.read(ctx, slices.Concat(slices.Collect(maps.Keys(taken)), others, toPrefetch)); err != nil {
-		return err
-	}
-	for _, id := range toPrefetch {
-		if e := rd.runAt(id); e != nil && isCacheable(e) && rd.writes[id] == nil {
-			cache.entries[id] = e
-			cache.bytes += e.Size()
+	ids := slices.Collect(maps.Keys(wanted))
+	found, err := s.round.store.Get(ctx, ids, true /* with bodies */)
+	for i, e := range found {
+		if e != nil && isCacheable(e) {
+			cache.put(e)
+		} else {
+			cache.unfit[ids[i]] = true
 		}
 	}
-	return nil
+	return err
 }
 
 // isCacheable reports whether only the dispatcher can change the run e, so that a copy stays valid. A node that has had

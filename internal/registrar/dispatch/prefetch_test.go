@@ -45,7 +45,9 @@ func TestAhead_shortRunsShareReads(t *testing.T) {
 func TestAhead_hasNothingForSlowRuns(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
-		for _, id := range w.addMany(5) {
+		ids := w.addMany(5)
+		w.pass(prefetchLifetime)
+		for _, id := range ids {
 			w.finishes(a, id)
 			if n := len(w.queueState.round.ahead.entries); n > 0 {
 				t.Fatalf("%d runs were read ahead", n)
@@ -115,5 +117,40 @@ func TestAhead_keepsNewRunsOfABusySubqueue(t *testing.T) {
 		}
 		w.is(journal.RunCanceled, ids[0])
 		w.is(journal.RunOK, ids[1])
+	})
+}
+
+func TestAhead_aLoneRunIsAssignedWithoutARead(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add()
+		before := w.reads
+		w.finishes(a, id)
+		if reads := w.reads - before; reads > 0 {
+			t.Errorf("a lone run has taken %d reads, want none", reads)
+		}
+	})
+}
+
+func TestAhead_noNodeWaitsForAReadInABacklog(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const workers = 100
+		a, ids := w.join("a", "job"), w.addMany(6*workers)
+		for range 2 {
+			w.ask(wants(a, workers))
+		}
+		for range len(ids)/workers - 2 {
+			before := w.commits
+			w.onGet = func([]identity.UUID, bool) {
+				if w.commits == before {
+					t.Error("the round has read before its commit")
+				}
+			}
+			if n := len(w.ask(wants(a, workers)).Assigned); n != workers {
+				t.Fatalf("the node has got %d runs, want %d", n, workers)
+			}
+		}
+		if cache := &w.queueState.round.ahead; len(cache.entries) > 0 || cache.bytes != 0 {
+			t.Errorf("the cache still has %d runs, and counts %d bytes", len(cache.entries), cache.bytes)
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -9,7 +10,8 @@ import (
 )
 
 const (
-	entryCost = 768 // Roughly the bytes that a run takes in the store, without its request.
+	entryCost = 768                                     // Roughly the bytes that a run takes in the store, without its request.
+	maxWeight = journal.MaxRecordArgs + queue.MaxInline // The bytes of the largest run, without the parts of its request.
 	// Limit (runs): Room for queued runs: three quarters of the history, with {entryCost bytes} and the request for
 	// each run; {bytes} of a registrar's memory. The start gets 429; the last eighth is kept for owners with few runs.
 	// Setting: `--history-size`, `limits.max_queued`.
@@ -24,10 +26,11 @@ type usage struct {
 	total      int64
 	byOwner    map[string]int64
 	bySubqueue map[queue.Subqueue]int64
+	largest    map[queue.Subqueue]int // The highest weight of a run since the subqueue was last empty.
 }
 
 func newUsage() usage {
-	return usage{byOwner: make(map[string]int64), bySubqueue: make(map[queue.Subqueue]int64)}
+	return usage{byOwner: make(map[string]int64), bySubqueue: make(map[queue.Subqueue]int64), largest: make(map[queue.Subqueue]int)}
 }
 
 // costOf returns the bytes of a waiting run. Its record has a copy of the arguments, and an index has its ancestors
@@ -48,8 +51,26 @@ func (u *usage) count(e *store.Entry, sign int64) {
 	}
 	if u.bySubqueue[subqueue] += bytes; u.bySubqueue[subqueue] <= 0 {
 		delete(u.bySubqueue, subqueue)
+		delete(u.largest, subqueue)
+	} else if sign > 0 {
+		u.largest[subqueue] = max(u.largest[subqueue], weightOf(e))
 	}
 }
+
+// weightOf returns how many bytes the assignment of the waiting run e takes at most, in an answer or in a commit. That
+// may have the run twice, because of its template for a retry.
+func weightOf(e *store.Entry) int {
+	r, w := &e.Record.Run, e.Waiting
+	size := e.Size() + len(r.Actor.Name) + len(r.Endpoint) + len(r.By) + len(r.Group) + len(r.Schedule)
+	size += len(w.Endpoint) + len(w.LaterOptions) + len(w.Parts)*len(r.ID)
+	if e.Record.Args == nil { // A new term loads the runs without their arguments.
+		size += w.Size
+	}
+	return min(2*size, maxWeight)
+}
+
+// weightIn returns a weight that no waiting run of subqueue exceeds. So a round knows how many fit before it reads them.
+func (u *usage) weightIn(subqueue queue.Subqueue) int { return cmp.Or(u.largest[subqueue], maxWeight) }
 
 // bytes returns how much of the room of the queue is taken.
 func (s *queueState) bytes() int64 { return s.usage.total + s.retries.reservedBytes() }

@@ -17,8 +17,8 @@ import (
 const (
 	roundCalls    = 256
 	roundBytes    = 2 << 20 // Of the requests.
-	roundRuns     = 256     // How many runs it ends.
-	roundAssigned = 96      // How many it assigns. Each may have 80 KB.
+	roundRuns     = 256     // How many runs it ends, and how many it assigns.
+	roundAssigned = 96      // How many it assigns if each has maxWeight.
 	// roundWritten is the bytes of writes after which bulk changes wait for the next round.
 	roundWritten = 4 << 20
 )
@@ -92,7 +92,7 @@ func (rd *round) write(e *store.Entry) {
 	rd.entries[e.ID()] = e
 	rd.writes[e.ID()] = e
 	rd.writtenBytes += e.Size()
-	delete(rd.ahead.entries, e.ID())
+	rd.ahead.remove(e.ID())
 }
 
 // commit stores the round's writes atomically. With hasAnswers, it commits even if there are no writes, because the

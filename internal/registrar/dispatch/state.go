@@ -70,6 +70,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 		longerWaits: make(map[identity.UUID]time.Time),
 	}
+	s.round.ahead = newPrefetchCache(s.order)
 	s.spans = newCancelSpans(cfg)
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
 	s.pools = newPoolTable(cfg, s.round, s.order)
