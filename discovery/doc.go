@@ -158,7 +158,8 @@
 //	core_massfailure.go  how long evictions wait when many instances fail at once
 //	core_pace.go         which heartbeats a large cluster sends; client_pacer.go is the node's part
 //	core_answer.go       when a lookup may get a negative answer
-//	registrar.go         the loop around the core
+//	registrar.go         start and stop; registrar_config.go has the settings
+//	registrar_loop.go    the loop around the core
 //	registrar_probe.go   the probe itself, and the broker's reports of closed connections
 //	registrar_state.go   what is saved over a restart
 //	registrar_items.go   what nodes list and watch; registrar_directory.go serves it
