@@ -170,6 +170,16 @@ func (r *registry) matchSome(q Query, match func(identity.ActorID) bool, instanc
 	return actors, instances
 }
 
+// actorsWith returns the live actors with that uuid, unsorted. It visits each instance, but none of their other actors.
+func (r *registry) actorsWith(id identity.UUID) (actors []identity.ActorID) {
+	for _, inst := range r.list {
+		if s := inst.log.slots[id]; s != nil && r.state(inst) == StateUp {
+			actors = append(actors, s.id())
+		}
+	}
+	return actors
+}
+
 // nodes returns all instances, unsorted.
 func (r *registry) nodes() []NodeRecord {
 	records := []NodeRecord{}

@@ -3,6 +3,7 @@ package discovery
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -77,6 +78,15 @@ func (d registrarDoor) EachNode(f func(node identity.NodeID, version string, isE
 // MatchNonEntities returns the live actors that are no entities, and for which is returns true.
 func (d registrarDoor) MatchNonEntities(is func(identity.ActorID) bool) []identity.ActorID {
 	return d.registrar.matchActors(Query{NoEntities: true}, is)
+}
+
+// MatchUUID is like [Registrar.Match] for the actors with one uuid. Its time does not grow with the number of actors.
+func (d registrarDoor) MatchUUID(id identity.UUID) (nodes []identity.NodeID, actors []identity.ActorID) {
+	r := d.registrar
+	r.onLoop(func() { nodes, actors = r.core.mayWork(time.Now()), r.core.actorsWith(id) })
+	slices.SortFunc(nodes, compareNodes)
+	slices.SortFunc(actors, compareActors)
+	return nodes, actors
 }
 
 // HeardAt returns when the registrar has last heard an instance, or zero. In a large cluster, an instance counts as

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 func TestRegistrar_matchSelects(t *testing.T) {
@@ -22,6 +23,26 @@ func TestRegistrar_matchSelects(t *testing.T) {
 		}
 		if nodes, actors = r.Known(); len(nodes) != 2 || len(actors) != 2 {
 			w.Errorf("Known = %v, %v, want all", nodes, actors)
+		}
+	})
+}
+
+func TestRegistrar_matchUUIDFindsOnlyLiveActors(t *testing.T) {
+	inBubble(t, func(w *world) {
+		r := w.registrar(nil)
+		n := w.node("n")
+		bob := n.register("bob")
+		n.register("eve")
+		w.node("m").register("bob")
+		wait(5 * time.Second)
+		match := r.Internal(door.Key{}).MatchUUID
+		if nodes, actors := match(bob.UUID); len(nodes) != 2 || !slices.Equal(actors, []identity.ActorID{bob}) {
+			w.Errorf("MatchUUID = %v, %v, want both nodes and %v", nodes, actors, bob)
+		}
+		n.kill()
+		wait(5 * time.Second)
+		if _, actors := match(bob.UUID); len(actors) > 0 {
+			w.Errorf("after the end of its node, MatchUUID = %v, want no actor", actors)
 		}
 	})
 }

@@ -55,6 +55,13 @@ type Locator struct {
 	Doubt func() string
 	// Collector knows where work was seen, which spares most nodes the question for a whole id. It may be nil.
 	Collector *Collector
+
+	matchUUID func(identity.UUID) ([]identity.NodeID, []identity.ActorID) // It may be nil.
+}
+
+// SetMatchUUID gives l a function that it uses in place of Match for a whole id. It must be called before l is served.
+func (packageDoor) SetMatchUUID(l *Locator, match func(identity.UUID) ([]identity.NodeID, []identity.ActorID)) {
+	l.matchUUID = match
 }
 
 // Located is the result of [Locate] or [LocateOwned].
@@ -124,15 +131,35 @@ func (l *Locator) standIn(id, owner string) (uncertainty string) {
 // match returns the nodes to ask, the actors that satisfy the predicate, and the reason why the list of nodes
 // may be incomplete, if there is one.
 func (l *Locator) match(is func(identity.ActorID) bool) (nodes []identity.NodeID, actors []identity.ActorID, uncertainty string) {
-	if l.Doubt != nil {
-		uncertainty = clip(l.Doubt())
-	}
+	uncertainty = l.doubt()
 	if l.Match != nil {
 		nodes, actors = l.Match(is)
 		return nodes, actors, uncertainty
 	}
 	nodes, actors = l.Known()
 	return nodes, slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return !is(a) }), uncertainty
+}
+
+// matchID is like match for the actors whose id ends with id. Only a part of an id needs a visit to all actors.
+func (l *Locator) matchID(id string) (nodes []identity.NodeID, actors []identity.ActorID, uncertainty string) {
+	switch whole := wholeID(id); {
+	case whole == identity.UUID{}:
+		return l.match(func(a identity.ActorID) bool { return matches(a.UUID, id) })
+	case l.matchUUID == nil:
+		return l.match(func(a identity.ActorID) bool { return a.UUID == whole })
+	default:
+		uncertainty = l.doubt()
+		nodes, actors = l.matchUUID(whole)
+		return nodes, actors, uncertainty
+	}
+}
+
+// doubt returns why the registrar may not know all nodes, or "".
+func (l *Locator) doubt() string {
+	if l.Doubt == nil {
+		return ""
+	}
+	return clip(l.Doubt())
 }
 
 // encode encodes found, or as much of it as fits into a message.
@@ -149,14 +176,11 @@ func (l *Locator) encode(found Located) []byte {
 
 // find returns everything whose id ends with id.
 func (l *Locator) find(id string) (found Located) {
-	whole := wholeID(id)
-	nodes, actors, uncertainty := l.match(func(a identity.ActorID) bool {
-		return a.UUID == whole || whole == identity.UUID{} && matches(a.UUID, id)
-	})
+	nodes, actors, uncertainty := l.matchID(id)
 	for _, a := range actors[:min(len(actors), maxBatch)] {
 		found.Targets = append(found.Targets, Target{Actor: a})
 	}
-	if len(actors) > 0 && whole != (identity.UUID{}) { // An actor takes precedence over the contexts that it opened.
+	if len(actors) > 0 && wholeID(id) != (identity.UUID{}) { // An actor takes precedence over the contexts that it opened.
 		return found
 	}
 	answers, silent, isComplete := l.askFor(id, nodes)

@@ -2,10 +2,12 @@ package journal_test
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -42,4 +44,32 @@ func TestLocate_aRequestIsUncertainOnlyIfItsWorkerIsSilent(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLocate_visitsAllActorsOnlyForAShortID(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		bus := transport.NewMemory().Attach()
+		defer bus.Close()
+		bob := identity.ActorID{Name: "bob", UUID: identity.New(), Node: identity.NodeID{Name: "n", UUID: identity.New()}}
+		var visits atomic.Int64
+		l := &journal.Locator{Bus: bus, Match: func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
+			visits.Add(1)
+			return nil, []identity.ActorID{bob}
+		}}
+		journal.Internal(door.Key{}).SetMatchUUID(l, func(identity.UUID) ([]identity.NodeID, []identity.ActorID) {
+			return nil, []identity.ActorID{bob}
+		})
+		stop, err := l.Serve()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stop()
+		for want, id := range []string{bob.UUID.String(), journal.Short(bob.UUID)} {
+			found, err := journal.Locate(t.Context(), bus, "", id)
+			if err != nil || !slices.Equal(found.Targets, []journal.Target{{Actor: bob}}) || visits.Load() != int64(want) {
+				t.Errorf("Locate(%s) = %+v, %v after %d visits, want %v after %d", id, found, err, visits.Load(), bob, want)
+			}
+		}
+	})
 }
