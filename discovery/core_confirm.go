@@ -58,7 +58,7 @@ func (c *core) handleVoteRequest(now time.Time, in input) {
 	c.probes++
 	// A probe needs only the uuid, so this registrar can vote on an instance that it does not know. It makes a single
 	// try, because the asker waits only for pollTimeout.
-	p := probe{node: identity.NodeID{UUID: in.Node}, tries: 1, asker: in.via, round: in.Round, leaseExpired: in.Has}
+	p := probe{node: identity.NodeID{UUID: in.Node}, tries: 1, hasFailed: true, asker: in.via, round: in.Round, leaseExpired: in.Has}
 	if inst := c.instances[in.Node]; inst != nil {
 		p.node, p.guestAddr = inst.head.Node, inst.guestAddr
 	}

@@ -210,6 +210,7 @@ func (c *core) probe(now time.Time, inst *instance) {
 	inst.probing, inst.probedAt = true, now
 	tries := min(probeTries+inst.failed, maxProbeTries)
 	p := probe{node: inst.head.Node, guestAddr: inst.guestAddr, tries: tries, isLimited: c.isProbeLimited(inst)}
+	p.hasFailed = inst.isSuspect() || inst.isReportedLost
 	if p.isLimited {
 		c.limitedProbes++
 	}
@@ -241,6 +242,7 @@ type probe struct {
 	guestAddr    string // see instance
 	tries        int
 	isLimited    bool   // it counts toward maxCongestedProbes
+	hasFailed    bool   // the instance has failed a probe here or at the asker, or its end was reported
 	asker        string // registrar that asked for a vote; empty if the probe is this registrar's own
 	round        uint64 // round of the asker's poll
 	leaseExpired bool   // the asker has waited out the lease, so only an answer proves life

@@ -36,8 +36,9 @@
 //     them has heard for 5 minutes.
 //  6. Evidence. A registrar probes an instance after three missed heartbeats, when a client could
 //     not reach it, when the broker reports that its connection ended, or when a newer instance has
-//     its name. The probe goes to the instance itself, to the brokers, which know its subscriptions,
-//     and to the ring of all processes. If the instance does not answer, its actors are hidden at
+//     its name. The probe goes to the instance itself and to the ring of all processes. The brokers,
+//     which know its subscriptions, are asked only once it has failed a try or its end was reported.
+//     That does not delay the result. If the instance does not answer, its actors are hidden at
 //     once. If a broker or the ring still sees it, it is probed again after 0.5, 1, 2 and then every
 //     4 s, and evicted after 10 s of silence. Otherwise the second round of probes evicts it.
 //  7. Direct contact. A registrar that hears an instance does not accept another's tombstone for it.
@@ -161,6 +162,7 @@
 //	registrar.go         start and stop; registrar_config.go has the settings
 //	registrar_loop.go    the loop around the core
 //	registrar_probe.go   the probe itself, and the broker's reports of closed connections
+//	registrar_survey.go  how the probes of one step share a question to the brokers
 //	registrar_state.go   what is saved over a restart
 //	registrar_items.go   what nodes list and watch; registrar_directory.go serves it
 //	group*.go            one memberlist, on which both gossip groups are built

@@ -23,8 +23,9 @@ type RegistrarConfig struct {
 	// Heartbeat is the interval of the nodes' heartbeats. It must be the same for the whole
 	// cluster. If zero, it is 500 milliseconds. A node that misses three is probed.
 	Heartbeat time.Duration
-	// Oracle reports whether a subject has a subscriber, which is evidence that a silent node is still alive. If
-	// nil, only the node's own answer counts.
+	// Oracle reports whether a subject has a subscriber, which is evidence that a silent node is still alive. It
+	// is asked only about nodes that fail a probe, or whose end was reported. If nil, only the node's own answer
+	// counts.
 	Oracle Oracle
 	// Disconnects calls notify with the name of each connection that the broker saw end, until stop
 	// is called. The name of a node's connection is "tandem:" and its uuid; such a node is probed

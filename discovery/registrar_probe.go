@@ -80,65 +80,70 @@ func (r *Registrar) retryDisconnects() {
 	}
 }
 
-// runProbe asks three sources concurrently whether an instance is alive: the instance itself, the brokers, which
-// know its subscriptions, and the ring of all processes. An answer from the instance is decisive. Otherwise the
-// result says which other source still sees it.
-func (r *Registrar) runProbe(ctx context.Context, p probe) probeResult {
-	res := probeResult{probe: p}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	var seenBy string
-	var known bool
-	var wg sync.WaitGroup
-	wg.Go(func() { seenBy, known = r.seenBy(ctx, p) })
-	answer, err := r.requester.Probe(ctx, p.node.UUID, identity.UUID{}, p.tries)
-	if err == nil {
-		stop() // The answer makes the other sources irrelevant.
-		res.answer = answer.Update
+// startProbes runs the probes of one step. They wait for the network, so they run outside the loop. The core limits how
+// many run.
+func (r *Registrar) startProbes(probes []probe) {
+	s := r.newSurvey(len(probes))
+	for _, p := range probes {
+		r.wg.Go(func() {
+			res := r.runProbe(p, s)
+			r.submit(input{probeResult: &res})
+		})
 	}
-	wg.Wait()
-	if err != nil {
-		// Only a timeout or a refusal is evidence of death. After any other error, the probe is inconclusive.
-		res.noResponders = isRefused(err)
-		res.dead = errors.Is(err, fault.ErrUnreachable)
-		res.reason = clip(rootCause(err).Error())
-		res.seenBy = seenBy
-		// The brokers did not say who subscribes. But the probe was not refused, so it had a subscriber.
-		if res.seenBy == "" && !known && !res.noResponders {
-			res.seenBy = sourceBrokers
+}
+
+// runProbe asks three sources whether an instance is alive: the instance itself, the ring of all processes, and the
+// brokers, which know its subscriptions. An answer from the instance is decisive. Otherwise the result says which
+// other source still sees it.
+//
+// A question costs the brokers much, so they are asked only when the first try has failed, beside the second one.
+func (r *Registrar) runProbe(p probe, s *survey) probeResult {
+	// The other sources get the time of one try, because a registrar that asked for a vote does not wait much longer.
+	deadline := time.Now().Add(r.requester.Timeout(probeWait, 1))
+	ctx, stop := context.WithCancel(r.done)
+	defer stop()
+	firstTry, endTry := context.WithTimeout(ctx, probeWait)
+	defer endTry()
+	if p.hasFailed {
+		endTry()
+	}
+	var isMember, holds, known bool
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if isMember = r.answersPing(p); isMember {
+			stop() // The brokers' answer is no longer needed.
 		}
+	})
+	wg.Go(func() {
+		<-firstTry.Done()
+		if ctx.Err() == nil {
+			holds, known = s.holds(ctx, p.node.UUID)
+		}
+	})
+	answer, err := r.requester.Probe(r.done, p.node.UUID, identity.UUID{}, p.tries)
+	if err == nil {
+		s.unanswered.Add(-1)
+		stop() // The answer makes the other sources irrelevant.
+		wg.Wait()
+		return probeResult{probe: p, answer: answer.Update}
+	}
+	endTry()
+	defer time.AfterFunc(time.Until(deadline), stop).Stop()
+	wg.Wait()
+	// Only a timeout or a refusal is evidence of death. After any other error, the probe is inconclusive.
+	res := probeResult{probe: p, dead: errors.Is(err, fault.ErrUnreachable), noResponders: isRefused(err), reason: clip(rootCause(err).Error())}
+	switch {
+	case isMember:
+		res.seenBy = "the membership"
+	// External brokers may not say who subscribes. But a probe that was not refused had a subscriber.
+	case holds, !known && !res.noResponders:
+		res.seenBy = sourceBrokers
 	}
 	return res
 }
 
 // sourceBrokers names the brokers in the reason why an instance is suspect.
 const sourceBrokers = "a broker"
-
-// seenBy returns the source that sees an instance, the ring or the brokers, or "" if neither does. known is false
-// if the brokers did not report their subscriptions, which external brokers may not do. seenBy takes no longer
-// than one try of a probe, because a registrar that asked for a vote does not wait much longer.
-func (r *Registrar) seenBy(ctx context.Context, p probe) (source string, known bool) {
-	ctx, stop := context.WithTimeout(ctx, r.requester.Timeout(probeWait, 1))
-	defer stop()
-	var isMember, holds bool
-	known = true // Without an oracle, no broker is asked, so no answer is missing.
-	var wg sync.WaitGroup
-	if r.cfg.Oracle != nil {
-		wg.Go(func() { holds, known = r.cfg.Oracle.Holds(ctx, r.subjects.Probe(p.node.UUID)) })
-	}
-	if isMember = r.answersPing(p); isMember {
-		stop() // The brokers' answer is no longer needed.
-	}
-	wg.Wait()
-	switch {
-	case isMember:
-		return "the membership", true
-	case holds:
-		return sourceBrokers, true
-	default:
-		return "", known
-	}
-}
 
 // rootCause returns the innermost error of err. The outer ones name the node, which an event does already.
 func rootCause(err error) error {

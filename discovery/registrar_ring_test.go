@@ -21,8 +21,9 @@ func TestRegistrar_asksRingAndBrokersConcurrently(t *testing.T) {
 		wait(2 * time.Second)
 		net.Cut(ring.Addr(), n.Addr())
 		began := time.Now()
-		if there, known := r.seenBy(t.Context(), probe{node: identity.NodeID{UUID: id}}); there != "" || known {
-			t.Errorf("%s sees a member that is cut off", there)
+		vote := probe{node: identity.NodeID{UUID: id}, tries: 1, hasFailed: true}
+		if res := r.runProbe(vote, &survey{registrar: r}); res.seenBy != "" {
+			t.Errorf("%s sees a member that is cut off", res.seenBy)
 		}
 		if took := time.Since(began); took > probeWait {
 			t.Errorf("looking took %v, longer than the %v that a question takes", took, probeWait)

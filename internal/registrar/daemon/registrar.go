@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/actor/staying"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -322,6 +323,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 		return err
 	}
 	locator := &journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.whyNodesMayBeMissing, Collector: r.journal}
+	journal.Internal(door.Key{}).SetMatchUUID(locator, r.discovery.Internal(door.Key{}).MatchUUID)
 	if r.stopLocator, err = locator.Serve(); err != nil {
 		return err
 	}
@@ -363,7 +365,8 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		},
 		// NATS helps to detect failures: it shows whether a silent node still subscribes (Oracle), which connections
 		// ended, and whether its servers are cut off from each other (Split).
-		Oracle: &limitedOracle{next: r.bus, nodes: &r.nodeCount}, Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
+		Oracle:      &limitedOracle{next: r.bus, list: r.bus.Internal(door.Key{}).Held, nodes: &r.nodeCount},
+		Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
 	})
 	if err != nil {
 		return err
