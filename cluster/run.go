@@ -36,6 +36,8 @@ import (
 // if the queue is full, and [ErrDenied] if a right is missing. Queue outlasts an outage of 30 seconds, and never queues
 // twice. After that, or at the deadline of ctx, the error matches [ErrUnreachable].
 // So give ctx a short timeout in a web request. The run may exist only if the error is an [*UnconfirmedError].
+//
+// Each call waits for a commit, which concurrent calls share. For many runs, use [Func.QueueAll].
 func (f Func[Arg, Ret]) Queue(ctx context.Context, p *Portal, arg Arg, o RunOptions) (*Run[Ret], error) {
 	return runOf[Ret](ctx, requestFor[Arg](ctx, p, string(f), runapi.Queue).withNewRun(&arg, &o))
 }
@@ -65,7 +67,12 @@ func runOf[Ret any](ctx context.Context, r *runRequest) (*Run[Ret], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Run[Ret]{portal: r.portal, endpoint: r.Endpoint, isProgram: r.IsProgram, owner: r.Owner, id: a.Run}, nil
+	return handleOf[Ret](r, a.Run), nil
+}
+
+// handleOf returns the handle on the run id, which r has queued or found.
+func handleOf[Ret any](r *runRequest, id identity.UUID) *Run[Ret] {
+	return &Run[Ret]{portal: r.portal, endpoint: r.Endpoint, isProgram: r.IsProgram, owner: r.Owner, id: id}
 }
 
 // A Run is a handle on queued work with a result of type Ret; see [Func.Queue]. It is safe for concurrent use, and needs

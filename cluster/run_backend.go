@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -56,6 +57,9 @@ func (n nodeBackend) serve(ctx context.Context, r runapi.Request) (runapi.Answer
 	r.IsEarlier = r.Format == ""
 	if !r.IsBytes {
 		r.Arg = gojson.Reveal(r.Arg)
+	}
+	for i := range r.NewRuns {
+		r.NewRuns[i].Arg = gojson.Reveal(r.NewRuns[i].Arg)
 	}
 	a := n.Try(ctx, r)
 	a.IsDraining = n.engine.IsDraining()
@@ -150,6 +154,10 @@ func (n nodeBackend) askAt(ctx context.Context, p *Portal, r runapi.Request) (ru
 	ctx = work.WithFormat(ctx, cmp.Or(r.Format, tagged.FormatGo))
 	if !r.IsBytes {
 		r.Arg = gojson.Hide(r.Arg)
+	}
+	r.NewRuns = slices.Clone(r.NewRuns) // The caller may try another node.
+	for i := range r.NewRuns {
+		r.NewRuns[i].Arg = gojson.Hide(r.NewRuns[i].Arg)
 	}
 	if _, hasDeadline := ctx.Deadline(); r.Op == runapi.Call || !hasDeadline {
 		return askBackend.Call(ctx, p, r)

@@ -98,6 +98,13 @@ func (k *keyTable) End(id ownedKey, result *answer, size int, now time.Time) {
 	}
 }
 
+// Has reports whether a request with the key id runs, or has left an answer.
+func (k *keyTable) Has(id ownedKey) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.all[id] != nil
+}
+
 // HasText reports whether any owner has a key with that text, and with an answer that matches. The answer is nil while
 // its request runs.
 func (k *keyTable) HasText(text string, matches func(*answer) bool) bool {

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -26,7 +27,7 @@ const maxKey = 255
 // Queue does for r what the routes do for a request with X-Tandem-Queue and X-Tandem-Run. The error is a problem, or the
 // cause of ctx. As with a request, the start goes on until its own deadline if ctx ends first, so that a cancel finds it.
 func (l *Local) Queue(ctx context.Context, r api.NewRun) (journal.Run, error) {
-	request, refused := l.guard.Admit(api.WithSender(onlyTrace(ctx), r.Sender), r.User)
+	request, refused := l.admit(ctx, r.Sender)
 	if refused != nil {
 		return journal.Run{}, refused
 	}
@@ -75,20 +76,16 @@ func (l *Local) runStarts(start func()) {
 	}
 }
 
+// admit returns the context of a request that has the trace of ctx.
+func (l *Local) admit(ctx context.Context, from runapi.Sender) (context.Context, *web.Problem) {
+	return l.guard.Admit(api.WithSender(onlyTrace(ctx), from), from.User)
+}
+
 // queueFor is to r what serveJob is to a request. ctx has passed the guard.
 func (g *Gateway) queueFor(ctx context.Context, r *api.NewRun) *answer {
-	if _, err := queue.ParseID(r.ID.String()); err != nil {
-		return refusal(web.Problemf(http.StatusBadRequest, "invalid", "the id of the run: %v", err))
-	}
-	if utf8.RuneCountInString(r.Key) > maxKey {
-		return refusal(web.Problemf(http.StatusUnprocessableEntity, "invalid", "an idempotency key may have %d characters", maxKey))
-	}
-	in := &runInput{Name: r.Actor, Endpoint: r.Spec.Endpoint}
-	in.Type, in.Key = web.JSON, r.Key
-	in.mode = api.Mode{Spec: r.Spec, Queue: true, Run: r.ID, IsUsersID: true}
-	var query url.Values
-	if r.Spec.Program != nil {
-		in.program, query = new(api.Program), url.Values{"endpoint": {in.Endpoint}}
+	in := new(runInput)
+	if err := in.setTo(r); err != nil {
+		return refusal(err)
 	}
 	s, err := g.beginStart(ctx, in, "")
 	if err != nil {
@@ -97,18 +94,8 @@ func (g *Gateway) queueFor(ctx context.Context, r *api.NewRun) *answer {
 	defer s.j.Close()
 	b := g.newBody(ctx)
 	defer b.Free()
-	if err := b.Take(r.Body, g.cfg.MaxBody, costRun); err != nil {
-		return refusal(err)
-	}
-	request := in.hashes(keyOwner(ctx), query, b.Data, r.Spec.Format)
-	s.work = job.Work{Actor: r.Actor, Spec: r.Spec}
-	if in.program == nil {
-		if err := b.takeJSON(); err != nil {
-			return refusal(err)
-		}
-		s.work.Arg = tagged.Escape(b.Data)
-	}
-	if err := s.findParent(); err != nil {
+	request, err := s.read(ctx, r, b)
+	if err != nil {
 		return refusal(err)
 	}
 	a := s.once(request, s.queue)
@@ -116,6 +103,43 @@ func (g *Gateway) queueFor(ctx context.Context, r *api.NewRun) *answer {
 		s.finish(a)
 	}
 	return a
+}
+
+// setTo makes in what the same request as r has by HTTP.
+func (in *runInput) setTo(r *api.NewRun) error {
+	if err := queue.CheckID(r.ID); err != nil {
+		return web.Problemf(http.StatusBadRequest, "invalid", "the id of the run: %v", err)
+	}
+	if utf8.RuneCountInString(r.Key) > maxKey {
+		return web.Problemf(http.StatusUnprocessableEntity, "invalid", "an idempotency key may have %d characters", maxKey)
+	}
+	*in = runInput{Name: r.Actor, Endpoint: r.Spec.Endpoint}
+	in.Type, in.Key = web.JSON, r.Key
+	in.mode = api.Mode{Spec: r.Spec, Queue: true, Run: r.ID, IsUsersID: true}
+	if r.Spec.Program != nil {
+		in.program = new(api.Program)
+	}
+	return nil
+}
+
+// read sets the work of s to that of r, whose argument counts for the memory of b. It returns the hashes of the request.
+func (s *start) read(ctx context.Context, r *api.NewRun, b *body) (queue.RequestHashes, error) {
+	if err := b.Take(r.Body, s.g.cfg.MaxBody, costRun); err != nil {
+		return nil, err
+	}
+	var query url.Values
+	if s.in.program != nil {
+		query = url.Values{"endpoint": {s.in.Endpoint}}
+	}
+	request := s.in.hashes(keyOwner(ctx), query, b.Data, r.Spec.Format)
+	s.work = job.Work{Actor: r.Actor, Spec: r.Spec}
+	if s.in.program == nil {
+		if err := b.takeJSON(); err != nil {
+			return nil, err
+		}
+		s.work.Arg = tagged.Escape(b.Data)
+	}
+	return request, s.findParent()
 }
 
 // onlyTrace returns a context with the trace and the baggage of ctx, but not its other values, which may be an endpoint's.

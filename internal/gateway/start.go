@@ -44,11 +44,7 @@ func (g *Gateway) beginStart(ctx context.Context, in *runInput, client string) (
 // reports whether its answer is final; see answerStart.
 func (s *start) once(request queue.RequestHashes, begin func() (*answer, bool)) *answer {
 	in, ctx := s.in, s.j.Context()
-	if in.Key != "" {
-		s.work.SetKey(keyOwner(ctx), in.Key, request)
-	} else if in.mode.Run != (identity.UUID{}) {
-		s.work.SetID(in.mode.Run, request, in.mode.Queue)
-	}
+	s.identify(request)
 	if err := s.limitToReach(ctx); err != nil {
 		return refusal(err)
 	}
@@ -67,32 +63,55 @@ func (s *start) once(request queue.RequestHashes, begin func() (*answer, bool)) 
 	return a
 }
 
+// identify lets the work be repeated by its key, or else by its id.
+func (s *start) identify(request queue.RequestHashes) {
+	if in := s.in; in.Key != "" {
+		s.work.SetKey(keyOwner(s.j.Context()), in.Key, request)
+	} else if in.mode.Run != (identity.UUID{}) {
+		s.work.SetID(in.mode.Run, request, in.mode.Queue)
+	}
+}
+
+// ownedKey returns the name of the request in the table of keys.
+func (s *start) ownedKey() ownedKey {
+	key := ownedKey{Owner: keyOwner(s.j.Context()), Text: s.in.Key}
+	if key.Text == "" {
+		key.Run = s.in.mode.Run
+	}
+	return key
+}
+
+// isIDOfOther reports whether the chosen id is that of another owner's job at this gateway, which no registrar knows yet.
+func (s *start) isIDOfOther(ctx context.Context) bool {
+	j := s.g.jobs.FindID(s.in.mode.Run)
+	return j != nil && job.Owner(j.By) != api.Me(ctx)
+}
+
+// leavesKeyToQueue reports whether the dispatcher can tell a repeat in the commit of the start, so that no search is needed.
+// A large argument would be uploaded first, and what this gateway has kept of a run is out of date.
+func (s *start) leavesKeyToQueue(key ownedKey) bool {
+	isQueued := s.in.mode.Queue && !s.work.BypassesQueue(s.in.Name)
+	return isQueued && s.work.Size() <= queue.MaxInline/2 && !s.g.keys.Has(key)
+}
+
 // findOrStart answers with the run that has the key of the work, through whichever gateway, or else starts it. It first
 // refuses a chosen id that could start a second run.
 func (s *start) findOrStart(ctx context.Context, begin func() (*answer, bool)) *answer {
 	if err := s.in.mode.CheckID(ctx, s.node); err != nil {
 		return refusal(err)
 	}
-	if j := s.g.jobs.Find(s.in.mode.Run.String()); j != nil && job.Owner(j.By) != api.Me(ctx) { // No registrar knows that id yet.
+	if s.isIDOfOther(ctx) {
 		return refusal(api.IDReused())
 	}
 	if s.work.Key == (journal.Hash{}) {
 		a, _ := begin()
 		return a
 	}
-	key := ownedKey{Owner: keyOwner(ctx), Text: s.in.Key}
-	if key.Text == "" {
-		key.Run = s.in.mode.Run
-	}
-	first := s.g.keys.Kept(key, s.work.Hashes(), time.Now())
-	run, ok, err := runs.Starter{Node: s.node}.Repeated(ctx, s.in.Name, s.work.Spec)
-	if err != nil {
-		return failure(api.ExplainStart(err))
-	}
-	neverBegan := run.IsOver() && run.Begun.IsZero()
-	startFailed := neverBegan && first != nil && first.problem != nil // A repeat then gets that failure.
-	if ok && !startFailed {
-		return &answer{run: &run, isReplay: true}
+	key := s.ownedKey()
+	if !s.leavesKeyToQueue(key) {
+		if a := s.findRepeated(ctx, key); a != nil {
+			return a
+		}
 	}
 	a := s.g.once(key, s.work.Hashes(), begin)
 	if a.run == nil {
@@ -103,6 +122,21 @@ func (s *start) findOrStart(ctx context.Context, begin func() (*answer, bool)) *
 		return failure(api.ExplainStart(err))
 	}
 	return a
+}
+
+// findRepeated answers with the run that the history has for the key of the work, or returns nil.
+func (s *start) findRepeated(ctx context.Context, key ownedKey) *answer {
+	first := s.g.keys.Kept(key, s.work.Hashes(), time.Now())
+	run, ok, err := runs.Starter{Node: s.node}.Repeated(ctx, s.in.Name, s.work.Spec)
+	if err != nil {
+		return failure(api.ExplainStart(err))
+	}
+	neverBegan := run.IsOver() && run.Begun.IsZero()
+	startFailed := neverBegan && first != nil && first.problem != nil // A repeat then gets that failure.
+	if !ok || startFailed {
+		return nil
+	}
+	return &answer{run: &run, isReplay: true}
 }
 
 // finish closes the job of a request whose answer a has a run, and passes on a cancel that has crossed the start. It returns
@@ -119,25 +153,38 @@ func (s *start) finish(a *answer) (_ journal.Run, isOwn bool) {
 // The run does not get the id of the job, because that is in use on this node, which may be the one that gets the run.
 func (s *start) queue() (a *answer, isFinal bool) {
 	id, j := cmp.Or(s.in.mode.Run, identity.New()), s.j
-	ctx := s.g.withOrigin(context.WithoutCancel(j.Context()), s.node, true)
-	ctx, stop := context.WithTimeout(s.node.As(ctx, j.By, id), endTimeout)
+	ctx, stop := s.outlastClient(id)
 	defer stop()
-	// Repeats through a closed node cannot succeed, and at a shared port they would hold up the stop of the server.
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(s.g.closed, func() { cancel(job.StoppingError{Why: errClosed}) })()
 	if s.in.mode.Run == id && !s.work.BypassesQueue(s.in.Name) { // With its id, the client can repeat the start at another server.
 		watched, unwatch := untilTrouble(ctx)
 		defer unwatch()
 		ctx = watched
 	}
-	run, end := runs.Starter{Node: s.node, Gateway: s.node.ID().Node.Name}.QueueJob(ctx, s.work)
+	run, end := s.starter().QueueJob(ctx, s.work)
 	a, isFinal = s.answerStart(ctx, id, &run, &end)
 	isFull := end.Code == job.CodeBusy && !s.work.BypassesQueue(s.in.Name)
 	if a.problem != nil && isFull && grant.Of(j.Context()) == nil {
 		a.problem.ErrorType = typeQueueFull
 	}
 	return a, isFinal
+}
+
+func (s *start) starter() runs.Starter {
+	return runs.Starter{Node: s.node, Gateway: s.node.ID().Node.Name}
+}
+
+// outlastClient returns the context in which s queues the run id. It ends only at its own deadline, or with the gateway.
+func (s *start) outlastClient(id identity.UUID) (_ context.Context, stop func()) {
+	ctx := s.g.withOrigin(context.WithoutCancel(s.j.Context()), s.node, true)
+	ctx, stopTimer := context.WithTimeout(s.node.As(ctx, s.j.By, id), endTimeout)
+	// Repeats through a closed node cannot succeed, and at a shared port they would hold up the stop of the server.
+	ctx, cancel := context.WithCancelCause(ctx)
+	unwatch := context.AfterFunc(s.g.closed, func() { cancel(job.StoppingError{Why: errClosed}) })
+	return ctx, func() {
+		unwatch()
+		cancel(nil)
+		stopTimer()
+	}
 }
 
 // typeQueueFull tells a full queue from a busy gateway, which has the same code. Clients wait only for the latter,

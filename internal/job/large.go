@@ -59,7 +59,7 @@ func (r atActor) hasLostUpload(err error) bool {
 // withCall calls f if the job with that id is in a call to actor that allows large values; calling.work is nil
 // otherwise. The lock keeps the call from ending while f runs.
 func (t *Table) withCall(id, actor identity.UUID, f func(*calling)) {
-	j := t.find(id)
+	j := t.FindID(id)
 	if j == nil {
 		return
 	}

@@ -151,10 +151,11 @@ func (t *Table) Find(id string) *Job {
 	if uuid.UnmarshalText([]byte(id)) != nil {
 		return nil
 	}
-	return t.find(uuid)
+	return t.FindID(uuid)
 }
 
-func (t *Table) find(id identity.UUID) *Job {
+// FindID returns the job with that id, or nil.
+func (t *Table) FindID(id identity.UUID) *Job {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.all[id]

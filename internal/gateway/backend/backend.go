@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
@@ -41,6 +42,7 @@ type Backend struct {
 type Local interface {
 	Await(ctx context.Context, r api.Wait) (api.RunState, error)
 	Queue(ctx context.Context, r api.NewRun) (journal.Run, error)
+	QueueAll(ctx context.Context, all []api.NewRun) (runs.Queued, error)
 }
 
 // A try is one request on its way.
@@ -70,7 +72,8 @@ func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 
 // needsHTTP reports whether the request may use the gateway's client. A wait for a program reads its output.
 func (t *try) needsHTTP() bool {
-	isLocal := t.Op == runapi.Queue || t.Op == runapi.Wait && !t.IsProgram
+	isStart := t.Op == runapi.Queue || t.Op == runapi.QueueAll
+	isLocal := isStart || t.Op == runapi.Wait && !t.IsProgram
 	return t.local == nil || !isLocal
 }
 
@@ -91,6 +94,9 @@ func Check(r runapi.Request) *runapi.Failure {
 func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 	if t.Op.IsAboutSchedules() {
 		return t.onSchedules(ctx)
+	}
+	if t.Op == runapi.QueueAll {
+		return t.queueAll(ctx)
 	}
 	if t.Op == runapi.List {
 		return t.list(ctx)

@@ -110,6 +110,8 @@ type Client struct {
 	Realm string
 
 	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
+	level    atomic.Int64              // That of the last answer.
+	sharing  sharing
 }
 
 // Ask sends r to the dispatcher, and retries until it gets an answer or askTimeout passes. A refusal is returned as a
@@ -117,12 +119,13 @@ type Client struct {
 // nothing changed.
 //
 // Each try first looks for a dispatcher, so that the lack of one gives a definite error unless r was already sent. If a
-// request to start a run is resent and gets a refusal that may be temporary, its outcome is uncertain, too.
+// request to start a run is resent and gets a refusal that may be temporary, its outcome is uncertain, too. Starts that
+// are asked for at the same time share messages.
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	// This timeout is extended while the connection lags or a large message makes progress.
 	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
-	_, isStart := r.(*Add)
+	add, isStart := r.(*Add)
 	for isSent := false; ; isSent = true {
 		err := c.Find(limited)
 		switch {
@@ -131,7 +134,12 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 		case err != nil:
 			return Answer{}, cmp.Or(context.Cause(ctx), err)
 		}
-		a, err := c.Try(limited, r)
+		var a Answer
+		if isStart {
+			a, err = c.tryShared(limited, add)
+		} else {
+			a, err = c.Try(limited, r)
+		}
 		// Zero means no refusal. A permanent refusal also applies to every earlier copy of the start.
 		isFinal := a.Refusal == 0 || a.Refusal.isPermanent()
 		if isSent && isStart && !isFinal { // An earlier try may still arrive, and be accepted.
@@ -185,6 +193,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	if a.Level < minLevel {
 		return a, ErrUnanswered
 	}
+	c.level.Store(int64(a.Level))
 	c.answered.Store(new(time.Now()))
 	return a, nil
 }

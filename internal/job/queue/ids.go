@@ -22,10 +22,15 @@ func ParseID(text string) (id identity.UUID, err error) {
 	if id.UnmarshalText([]byte(text)) != nil {
 		return id, errors.New("not a UUID: write 32 hexadecimal digits, or derive a UUID of version 5 from the text")
 	}
+	return id, CheckID(id)
+}
+
+// CheckID returns an error if a client may not choose id for a run.
+func CheckID(id identity.UUID) error {
 	if isReserved(id) {
-		return id, errors.New("the cluster has reserved this id for its own records: derive a UUID of version 5 from it")
+		return errors.New("the cluster has reserved this id for its own records: derive a UUID of version 5 from it")
 	}
-	return id, nil
+	return nil
 }
 
 // isReserved reports whether id means "none", is the upper bound of searches, or may be that of a derived record. A run

@@ -63,6 +63,8 @@ type Answer struct {
 	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part.
 	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
 
+	Added []Added `cbor:"90,keyasint,omitempty"` // After Adds.
+
 	IsGatewayAway bool `cbor:"30,keyasint,omitempty"` // After an Await of no run: no live node has the name of its Gateway.
 
 	End *journal.RunRecord `cbor:"32,keyasint,omitempty"` // After an Await with ForEnd; see [WholeEnd].

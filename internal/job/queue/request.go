@@ -8,7 +8,7 @@ import (
 
 // A Request asks the dispatcher for one thing. Its type is its kind:
 //
-//	starting runs    [*Add], [*Part], [ClaimKey], [Join], [*Size], [*Await]
+//	starting runs    [*Add], [*Adds], [*Part], [ClaimKey], [Join], [*Size], [*Await]
 //	doing runs       [Declare], [DeclareActors], [*Exchange], [Fetch], [*Gone], [*Loss]
 //	large results    [*OfferResults], [FindResult]
 //	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]

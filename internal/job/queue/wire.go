@@ -26,6 +26,7 @@ type wireRequest struct {
 	IsSample bool             `cbor:"13,keyasint,omitempty"`
 	Claim    *journal.Claim   `cbor:"14,keyasint,omitempty"`
 	Start    *Add             `cbor:"15,keyasint,omitempty"` // The same as Add. Only release 0.5.0 sends it.
+	Adds     *Adds            `cbor:"16,keyasint,omitempty"` // Release 0.6.0 does not know it.
 	Size     *Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID  `cbor:"22,keyasint,omitempty"`
@@ -47,6 +48,7 @@ type wireRequest struct {
 
 func (Ping) putInto(*wireRequest)                 {}
 func (r *Add) putInto(w *wireRequest)             { w.Add = r }
+func (r *Adds) putInto(w *wireRequest)            { w.Adds = r }
 func (r *Part) putInto(w *wireRequest)            { w.Upload = r }
 func (r Fetch) putInto(w *wireRequest)            { w.Fetch = r.Part }
 func (r *Exchange) putInto(w *wireRequest)        { w.Exchange = r }
@@ -77,6 +79,9 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	// Release 0.5.0 may send an Add under this second key.
 	if w.Start != nil {
 		all = append(all, w.Start)
+	}
+	if w.Adds != nil {
+		all = append(all, w.Adds)
 	}
 	if w.Upload != nil {
 		all = append(all, w.Upload)

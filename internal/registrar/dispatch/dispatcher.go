@@ -87,11 +87,20 @@ type call struct {
 	answer  queue.Answer
 	roots   []identity.UUID // Of its tree.
 	shared  *Shared         // Nil unless it asks for the shared runs of its tree.
+
+	// These are for starts that share a message; see adds.go.
+	message      *sharedCall
+	follows      *call // The start that this one must not overtake, or nil.
+	isAsExpected bool  // Its run is as [queue.Add.Queued] says.
 }
 
 // send sends the answer of c, unless c was parked as a long poll.
 func (c *call) send(cfg *Config) {
-	if c.reply != "" {
+	switch {
+	case c.reply == "":
+	case c.message != nil:
+		cfg.answer(c.reply, c.message.answer())
+	default:
 		cfg.answer(c.reply, c.answer)
 	}
 }
@@ -190,6 +199,12 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 		d.cfg.answer(reply, queue.Answer{})
 	case *queue.Gone:
 		d.cfg.Gone(*r, func(a queue.Answer) { d.cfg.answer(reply, a) })
+	case *queue.Adds:
+		if len(r.All) == 0 || len(r.All) > queue.MaxAdds {
+			d.cfg.answer(reply, refusal(queue.Invalid, "a message may have from 1 to %d starts", queue.MaxAdds))
+			return
+		}
+		in.put(&call{message: splitAdds(r, sent, reply), size: len(data)})
 	default:
 		in.put(&call{request: r, sent: sent, reply: reply, size: len(data)})
 	}
@@ -230,12 +245,12 @@ func (c *Config) answer(reply string, a queue.Answer) {
 }
 
 // gather returns the batch of calls for one round: first, and as many waiting calls as the limits on count and size
-// allow. It never blocks.
+// allow. The starts of one message stay together. It never blocks.
 func (in *inbox) gather(first *call) []*call {
-	calls, size := []*call{first}, first.size
+	calls, size := first.appendTo(nil), first.size
 	for len(in.calls) > 0 && len(calls) < roundCalls && size < roundBytes {
 		c := <-in.calls
-		calls, size = append(calls, c), size+c.size
+		calls, size = c.appendTo(calls), size+c.size
 	}
 	in.bytes.Add(int64(-size))
 	return calls

@@ -277,7 +277,7 @@ func (s *queueState) handle(c *call) {
 		// A registrar reports that the node of these runs is dead.
 		c.answer = s.lose(r)
 	case *queue.Add:
-		c.answer = s.add(r)
+		s.addFor(c, r)
 	case queue.ClaimKey:
 		// A run that bypasses the queue reserves its idempotency key.
 		c.answer = s.keys.claim(r.Claim)

@@ -14,10 +14,14 @@ import (
 const maxGoEndpoints = 16384
 
 // A goEndpoint is an endpoint of the Go actors with one name.
-type goEndpoint struct{ actor, name string }
+type goEndpoint struct {
+	actor, name string
+	hasLease    bool // A run asks for one, which not every actor can enforce.
+}
 
 func goEndpointOf(a *queue.Add) goEndpoint {
-	return goEndpoint{a.Record.Run.Actor.Name, a.Waiting.Endpoint}
+	l := a.Waiting.Limits
+	return goEndpoint{a.Record.Run.Actor.Name, a.Waiting.Endpoint, l != nil && l.LostAfter > 0}
 }
 
 // noteGoActor remembers the Go actor against which a node has checked a, if there is one.
@@ -30,6 +34,8 @@ func (pt *poolTable) noteGoActor(a *queue.Add) {
 		pt.goActors = make(map[goEndpoint]identity.UUID)
 	}
 	pt.goActors[e] = a.GoActor
+	e.hasLease = false
+	pt.goActors[e] = a.GoActor
 }
 
 // hasGoActor reports whether a Go actor is known to have the endpoint of a. It is alive, or may return.
@@ -41,7 +47,5 @@ func (s *queueState) hasGoActor(a *queue.Add) bool {
 }
 
 // needsOwnCheck reports whether a node may refuse a run although it has accepted others of that endpoint. Only the node
-// knows its limit on values, and whether it can enforce a lease.
-func needsOwnCheck(w *queue.Waiting) bool {
-	return w.Size > queue.MaxInline || w.Limits != nil && w.Limits.LostAfter > 0
-}
+// knows its limit on values.
+func needsOwnCheck(w *queue.Waiting) bool { return w.Size > queue.MaxInline }

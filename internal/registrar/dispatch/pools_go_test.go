@@ -16,7 +16,10 @@ func TestName_Q10OneCheckHoldsWhileAGoActorLivesOrMayReturn(t *testing.T) {
 		w.add(by("bob"))
 		w.expect(queue.AskNode, start(at("jbo")))
 		w.expect(queue.AskNode, start(func(a *queue.Add) { a.Waiting.Size = queue.MaxInline + 1 }))
-		w.expect(queue.AskNode, start(func(a *queue.Add) { a.Waiting.Limits = &queue.Limits{LostAfter: time.Minute} }))
+		leased := func(a *queue.Add) { a.Waiting.Limits = &queue.Limits{LostAfter: time.Minute} }
+		w.expect(queue.AskNode, start(leased))
+		w.add(checked, leased, func(a *queue.Add) { a.GoActor = old.UUID })
+		w.add(leased)
 		w.join("new")
 		w.leave(old)
 		w.add() // It may return.

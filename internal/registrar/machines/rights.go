@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"slices"
 	"strings"
 	"sync"
 
@@ -169,6 +170,11 @@ func allowsRequest(r queue.Request) bool {
 		return true
 	case *queue.Add, *queue.Part, queue.ClaimKey, queue.Join: // Starting runs.
 		return true
+	case *queue.Adds:
+		return !slices.ContainsFunc(r.All, func(data queue.EncodedAdd) bool {
+			add := new(queue.Add)
+			return queue.Unmarshal(data, add) == nil && !allowsRequest(add) // The dispatcher refuses one that it cannot read.
+		})
 	case *queue.Await, *queue.Tree, queue.Forecast, queue.FindResult: // Work that is named by its whole id.
 		return true
 	// The cancel must name a run or a batch. Otherwise it would select all work of an owner.

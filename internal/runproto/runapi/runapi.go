@@ -40,6 +40,9 @@ const (
 	WaitTree Op = "wait-tree"
 	Tree     Op = "tree"
 	Cancel   Op = "cancel"
+	// QueueAll queues the first of NewRuns, in their order, and may be none. It does not say why it has ended early; a Queue
+	// for the next run does. Release 0.6.0 refuses it.
+	QueueAll Op = "queue-all"
 	// ReadAfter answers with some lines of [attempt.AfterPath] as its Result.
 	ReadAfter Op = "read-after"
 )
@@ -94,6 +97,8 @@ type Request struct {
 	IsChain bool   `cbor:",omitempty"` // A cancel covers the chain of Run.
 	States  string `cbor:",omitempty"` // List selects by these, which commas separate, and by Options.Label.
 
+	NewRuns []NewRun `cbor:",omitempty"` // For QueueAll, in place of Run, Arg, Command and Options.
+
 	// Format is that of Arg, or empty for the usual one of Go; see package tagged. Nodes of release 0.6 refuse unknown fields,
 	// so between nodes it travels with the call.
 	Format string `cbor:"-"`
@@ -139,6 +144,10 @@ type Answer struct {
 	Output    Output
 	Schedules []Schedule
 	Cursor    string // It is empty unless Runs or Schedules has a further page.
+
+	// These answer QueueAll.
+	Queued   []identity.UUID `cbor:",omitempty"` // As Run, for the first of NewRuns.
+	IsUnsure bool            `cbor:",omitempty"` // The others may exist, too.
 }
 
 // An Output is what a program has written, and its exit status.
