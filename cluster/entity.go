@@ -120,7 +120,8 @@ func (p *Portal) current(ctx context.Context) (identity.ActorID, error) {
 	if p.route == nil {
 		return p.id, nil
 	}
-	return p.node.engine.Registry.Find(ctx, p.node.router.Own(ctx, p.route).Name)
+	n := p.node.engine
+	return engine.LookUp(ctx, n, p.node.router.Own(ctx, p.route).Name, n.Registry.Find)
 }
 
 // FindHolder returns a live actor of that name, for a cancel. If no actor has the name, it returns what holds it, such

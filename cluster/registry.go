@@ -66,7 +66,8 @@ func (n *Node) Nodes(ctx context.Context) ([]NodeInfo, error) {
 // [Node.Nodes] does. Unlike [Node.FindAll], it does not check that they are alive, and an empty list is no error.
 //
 // The list includes Tandem's own entries, such as an actor "kind:KIND" on each node that has a kind. A long list is read
-// in pages, so it may or may not have an actor that comes or goes meanwhile.
+// in pages, so it may or may not have an actor that comes or goes meanwhile. An entity that has just started may be missing
+// for a moment.
 func (n *Node) Actors(ctx context.Context, f ActorFilter) ([]ActorInfo, error) {
 	return listRegistry(ctx, n, "actors", f.plain(), actorInfo)
 }

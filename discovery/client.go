@@ -182,8 +182,7 @@ func (c *Client) serve(_, reply string, data []byte) {
 	switch m.Kind {
 	case kindProbe:
 		// A draining node has an empty log, so it denies all its actors, and other nodes stop finding them.
-		_, has := c.log.Entries[m.Actor]
-		c.enqueue(reply, "", &message{Kind: kindAlive, Has: has, Update: &update{Head: c.log.Stamp(c.head)}})
+		c.enqueue(reply, "", &message{Kind: kindAlive, Has: c.hasListed(m), Update: &update{Head: c.log.Stamp(c.head)}})
 	case kindPull:
 		c.enqueueSnapshot(reply)
 	case kindTombstone:

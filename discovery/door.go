@@ -52,6 +52,19 @@ func (d clientDoor) Incarnation() uint64 {
 	return uint64(d.client.head.Inc)
 }
 
+// RegisterSoon is [Client.Register] without the wait. Registrars refuse no entry of a log, and they fetch a lost one
+// after the next heartbeat. So if there is no error now, there will be none.
+func (d clientDoor) RegisterSoon(actor identity.ActorID, endpoints []string) error {
+	_, _, err := d.client.beginRegister(actor, endpoints)
+	return err
+}
+
+// FindAgain follows a lookup of name that has found nothing, although node holds that name. If node has registered an actor
+// with it, FindAgain calls find until the registrars have that, too. It returns the last error of find, or one as [Client.Find] does.
+func (d clientDoor) FindAgain(ctx context.Context, name string, node identity.UUID, find func() error) error {
+	return d.client.findAgain(ctx, name, node, find)
+}
+
 // Internal is the door for the other packages of Tandem. Programs cannot call it.
 func (r *Registrar) Internal(door.Key) registrarDoor { return registrarDoor{r} }
 

@@ -45,7 +45,7 @@ const (
 	kindUpdate      messageKind = iota + 1 // node or registrar: a head, with operations or a part of a snapshot
 	kindLeave                              // node to registrars: the instance shuts down
 	kindAck                                // registrar to node: the head of its replica; State counts the live registrars
-	kindProbe                              // any process to node: is the instance alive, and does it have Actor?
+	kindProbe                              // any process to node: is the instance alive, and does it have Actor, or an actor with Name?
 	kindAlive                              // answer to kindProbe; Has is set if the node has the actor
 	kindPull                               // registrar to node or registrar: request for a snapshot; in a roll call, Has means that it takes turns
 	kindTombstone                          // registrar to registrar or node: these instances are dead

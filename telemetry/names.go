@@ -32,6 +32,7 @@ const (
 	MetricStreamOverruns = "tandem.stream.overruns"          // {overrun}: KeyPolicy
 	MetricMailboxDepth   = "tandem.mailbox.depth"            // {message}: KeyActorKind
 	MetricMessagesFailed = "tandem.messages.failed"          // {message}
+	MetricEntityEnds     = "tandem.entity.routine_ends"      // {entity}: KeyActorKind
 	MetricLinksLost      = "tandem.links.lost"               // {link}
 	MetricCancels        = "tandem.cancel.requests"          // {request}: KeyCancelScope, KeyCancelRelation
 	MetricCancelAck      = "tandem.cancel.ack.duration"      // s: KeyCancelAck

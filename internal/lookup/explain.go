@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -203,10 +204,14 @@ func (s search) eventsFor(id string) (events []journal.Event, incomplete error) 
 func (s search) confirmRunning(ctx context.Context, x *journal.Explanation) error {
 	const ended = "it no longer runs, and no event is left that says how it ended"
 	var id identity.UUID
-	if s.History == nil || id.UnmarshalText([]byte(x.ID)) != nil {
+	if id.UnmarshalText([]byte(x.ID)) != nil {
 		return nil
 	}
 	switch {
+	case x.Of == "actor" && actorname.IsEntity(x.Actor.Name): // Its end may have no event, with or without a history.
+		return s.confirmActor(ctx, x, id)
+	case s.History == nil:
+		return nil
 	case x.Of == "context" && !x.Actor.IsZero():
 		if isRunning, err := s.History.IsRunning(ctx, x.Actor.Node, id); err != nil {
 			return uncertain.Errorf("its node %v does not answer, and no event says how it ended", x.Actor.Node)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -85,7 +86,12 @@ func (s search) confirmActor(ctx context.Context, x *journal.Explanation, id ide
 		}
 		return nil
 	}
-	found, err := s.explainRunning(ctx, x.ID, uncertain.Because("it is not registered, and no event says whether it has ended"))
+	why := "it is not registered, and no event says whether it has ended"
+	if actorname.IsEntity(x.Actor.Name) {
+		why = "it is not registered, and an entity leaves no event if it ends as idle, moves, or goes with its node; " +
+			"for the reason, give tandem explain its name, " + actorname.Shown(x.Actor.Name)
+	}
+	found, err := s.explainRunning(ctx, x.ID, uncertain.Because(why))
 	if err == nil {
 		*x = *found
 	}

@@ -106,3 +106,35 @@ func TestExplain_saysOnlyWhatIsTrue(t *testing.T) {
 		})
 	}
 }
+
+func TestExplain_doesNotTakeAnEndedEntityForRunning(t *testing.T) {
+	t.Parallel()
+	node := identity.NodeID{Name: "n", UUID: identity.New()}
+	room := identity.ActorID{Name: "entity:room:a", UUID: identity.New(), Node: node}
+	for _, hasHistory := range []bool{true, false} {
+		for up, want := range map[identity.ActorID]string{room: "nothing is known to have ended it", {}: "give tandem explain its name, entity:room:a"} {
+			synctest.Test(t, func(t *testing.T) {
+				e := explainerOf(nil, up)
+				e.Journal = startedJournal{room}
+				if !hasHistory {
+					e.History = nil
+				}
+				x, err := e.Explain(t.Context(), room.UUID.String(), Rights{})
+				if err != nil || !strings.Contains(strings.Join(x.Lines(), "\n"), want) {
+					t.Errorf("with a history %v: got %+v and %v, want %q", hasHistory, x, err, want)
+				}
+			})
+		}
+	}
+}
+
+// A startedJournal has only the registration of an actor.
+type startedJournal struct{ actor identity.ActorID }
+
+func (j startedJournal) Ring() *journal.Ring[journal.Event] {
+	ring := journal.NewRing[journal.Event](1, 1)
+	ring.Add(&journal.Event{Kind: journal.ActorRegistered, Time: time.Now(), Actor: j.actor}, true)
+	return ring
+}
+
+func (startedJournal) Cancels() []journal.Event { return nil }

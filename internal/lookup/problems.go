@@ -74,7 +74,7 @@ var problems = [...]struct {
 	{GatewayBatch, isUnknownBatch, http.StatusNotFound, CodeBatchNotFound, 0, "GET /v1/batches lists the batches"},
 	{GatewayRun | GatewayBatch, isUnknownRun, http.StatusNotFound, "run-not-found", 0, "GET /v1/runs lists the runs"},
 	{GatewayCancel, isNotFound, http.StatusNotFound, "context-not-found", 0, "tandem explain says how it ended; tandem ps shows what runs"},
-	{GatewayExplain, isNotFound, http.StatusNotFound, "not-found", 0, "logs and traces go further back"},
+	{GatewayExplain, isNotFound, http.StatusNotFound, "not-found", 0, "logs and traces go further back; for an entity, give its name to tandem explain"},
 	{RegistrarCancel, isNotFound, http.StatusNotFound, "not-found", 0, ""},
 	{DashboardCancel, isNotFound, http.StatusNotFound, "not-found", 0, "it may have ended; its page says how"},
 	{anyRoute, isMissing, http.StatusNotFound, "not-found", 0, ""},

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -45,6 +46,7 @@ type Actor struct {
 	stopped   bool        // It takes no new tasks.
 	isEntered bool        // Its start has succeeded.
 	isOver    bool        // Conclude has been called.
+	isRoutine bool        // Its cancel has no event yet; see [Actor.RecordEnd].
 	tasks     driver.List // The child's side of each endpoint that runs.
 	idle      latch       // Closed when it is stopped and the last task has ended.
 }
@@ -102,8 +104,19 @@ func (a *Actor) AwaitEnd() error {
 	if a.grace.Wait(a.ended.get()) || a.isIdle() {
 		return nil
 	}
-	return &fault.TooSlow{Actor: a.ID, Grace: a.grace.Get().String()}
+	return a.tooSlow()
 }
+
+// AwaitTasks is [Actor.AwaitEnd] without the wait for the deregistration.
+func (a *Actor) AwaitTasks() error {
+	a.grace.Wait(a.canceled.get()) // An actor is idle a moment before it has its cause.
+	if a.grace.Wait(a.idle.get()) || a.isIdle() {
+		return nil
+	}
+	return a.tooSlow()
+}
+
+func (a *Actor) tooSlow() error { return &fault.TooSlow{Actor: a.ID, Grace: a.grace.Get().String()} }
 
 // AwaitIdle waits until a is stopped and its last task has ended, or its grace period is over.
 func (a *Actor) AwaitIdle() { a.grace.Wait(a.idle.get()) }
@@ -251,9 +264,14 @@ func (n *Node) Enter(a *Actor, endpoints []driver.Endpoint, above func(time.Dura
 	return nil
 }
 
-// Announce registers the name of a, and declares its schedules. If that fails, it cancels a.
-func (n *Node) Announce(ctx context.Context, a *Actor) error {
-	err := n.Registry.Register(ctx, a.ID, a.declared())
+// Announce registers the name of a, and declares its schedules. If that fails, it cancels a. For an entity it does not
+// wait for the registrars: its lease prevents a second actor, and [LookUp] finds it meanwhile.
+func (n *Node) Announce(ctx context.Context, a *Actor) (err error) {
+	if a.isEntity() {
+		err = n.Registry.Internal(door.Key{}).RegisterSoon(a.ID, a.declared())
+	} else {
+		err = n.Registry.Register(ctx, a.ID, a.declared())
+	}
 	if err == nil {
 		err = n.declarer.add(ctx, a)
 	}
@@ -285,14 +303,14 @@ func (n *Node) cancelActor(a *Actor, c *fault.Canceled, done func()) bool {
 	}
 	c.Source, c.Path = a.ID, nil // The actor is what c cancels, and c has not been relayed from here yet.
 	a.applyCancel(c, tasks)
+	// Services are not registered, so the end of an idle one is left out of the journal.
+	isJournaled := len(tasks) > 0 || !a.isService && !a.postponeEvents(c)
 	a.cause.Store(c)
 	a.extras.Load().stopTimers(c)
 	close(a.canceled.get())
 	if a.term != nil && a.term.owner != nil {
 		a.term.owner.Canceled(a, c)
 	}
-	// Services are not registered, so the end of an idle one is left out of the journal.
-	isJournaled := !a.isService || len(tasks) > 0
 	if isJournaled {
 		n.Observer.RecordActor(a.ID, c, len(tasks))
 	}

@@ -54,6 +54,7 @@ type Node struct {
 	declarer *declarer    // Sends the schedules of its actors.
 
 	waitingForNames atomic.Int32 // The calls of WaitFor.
+	hasRecordedStop atomic.Bool  // An event says that its drain or close ends entities; see [Actor.RecordEnd].
 
 	mu       sync.RWMutex               // Guards what follows. Nothing waits while holding it.
 	actors   map[identity.UUID]*Actor   // Includes canceled actors until they have ended.

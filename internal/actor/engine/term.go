@@ -45,6 +45,7 @@ type Owner interface {
 	Admit(a *Actor, caller identity.ActorID) error // Returns why caller may not use a, or nil.
 	Actor() *Actor                                 // The actor that has the name.
 	HasStopped() bool                              // Its work is canceled, and only cleans up.
+	IsRoutine(cause error) bool                    // The node ends it for that cause in the normal course of things.
 	Pace() *Pace                                   // Limits how many such terms the node ends at a time. It may be nil.
 
 	Ended(cause error)                    // The term has been canceled.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,9 @@ var (
 	errPanicked  = errors.New("one of its endpoints has panicked")
 	errSlowStart = fmt.Errorf("it has not started within %v", startTimeout)
 )
+
+// routineCauses are further reasons for which a node ends an entity that is in good order.
+var routineCauses = []error{errIdle, errMoves, errRemoved}
 
 // An entity is an actor with its term and its nursery. It ends when the nursery is canceled, and everything else that
 // ends it cancels the nursery.
@@ -248,6 +252,12 @@ func (e *entity) Actor() *engine.Actor { return e.actor }
 // HasStopped implements [engine.Owner].
 func (e *entity) HasStopped() bool { return e.own.Ctx.Err() != nil }
 
+// IsRoutine implements [engine.Owner].
+func (*entity) IsRoutine(cause error) bool {
+	_, isReplaced := errors.AsType[replacedError](cause)
+	return isReplaced || engine.IsOrderly(cause) || slices.Contains(routineCauses, cause)
+}
+
 // Pace implements [engine.Owner].
 func (e *entity) Pace() *engine.Pace { return e.kind.pace }
 
@@ -303,15 +313,22 @@ func (e *entity) end(isEntered bool) error {
 		if e.term.Context().Err() == nil { // Otherwise the term cancels the actor, in the name of the node.
 			e.kind.host.node.CancelActor(e.actor, e.cancelOf(cause))
 		}
-		slow = e.actor.AwaitEnd()
+		slow = e.actor.AwaitTasks()
 	}
 	err := shutdown.Join(e.own.Close(), slow)
+	failure := e.failureIn(err)
+	trouble := cmp.Or(failure, e.mishap(cause))
 	if e.hasStarted { // Before the name is given back, for which a drain waits.
-		failure := e.failureIn(err)
-		e.logFailure(cmp.Or(failure, e.mishap(cause)))
+		e.logFailure(trouble)
 		e.actor.ReportEnd(failure)
 	}
-	_ = e.actor.Conclude() // It reports its failures itself.
+	inHooks := e.actor.Conclude() // It reports its failures itself.
+	e.actor.RecordEnd(trouble != nil || inHooks != nil)
+	if isEntered && slow == nil {
+		// The hooks have run beside the deregistration. But the next term must not overtake that, or lookups would get both
+		// actors. This wait also keeps a large drain from flooding the registrars.
+		_ = e.actor.AwaitEnd() // It fails only for tasks, and these have ended.
+	}
 	e.term.End(cause)
 	e.kind.pace.Done(e.term)
 	e.kind.host.remove(e)

@@ -11,7 +11,8 @@
 // routers, and entity.go runs an entity. room.go keeps a kind within its limit, share.go divides that limit
 // among owners, and move.go evens out the hosts. endpoints.go chooses a host that has the endpoint of a call.
 //
-// An entity that runs has no goroutine, and callers do not subscribe to its name.
+// An entity that runs has no goroutine, and callers do not subscribe to its name. Its start waits only for the lease, and
+// not for its registration. Its routine end is counted, and leaves no event.
 package entity
 
 import (

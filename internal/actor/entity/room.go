@@ -17,6 +17,13 @@ type candidate struct {
 	owned int // The slots of its owner.
 }
 
+// A replacedError says that an idle entity has given way to a new one.
+type replacedError struct{ room int }
+
+func (e replacedError) Error() string {
+	return fmt.Sprintf("it was idle, and its node has room for %d of its kind", e.room)
+}
+
 // makeRoom gives e a slot. If there is none, it ends an idle entity that must give way, and waits for that. It fails if there
 // is no such entity.
 func (k *hosted) makeRoom(e *entity) error {
@@ -30,7 +37,7 @@ func (k *hosted) makeRoom(e *entity) error {
 	case !ok:
 		return fmt.Errorf("node %v has %d entities of kind %q, which is its limit, and none is idle", h.node.ID, k.Max, k.Name)
 	case idle != nil:
-		idle.cancelFor(fmt.Errorf("it was idle, and its node has room for %d of its kind", k.Max))
+		idle.cancelFor(replacedError{k.Max})
 		_ = h.node.Wait(h.node.Closing, idle.actor.ID) // It says why the entity has ended.
 	}
 	return nil

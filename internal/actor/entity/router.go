@@ -314,8 +314,12 @@ func (s *search) use(ctx context.Context, a answer) (id identity.ActorID, err er
 
 // withoutHost is called if none of hosts starts the entity now, and returns obstacle unless there is another way. The
 // entity may still run on a node that drains. And if this node drains, it starts the entities that its work needs.
-func (s *search) withoutHost(ctx context.Context, hosts []identity.ActorID, obstacle error) (identity.ActorID, error) {
-	id, err := s.node.Registry.Find(ctx, s.route.Name)
+func (s *search) withoutHost(ctx context.Context, hosts []identity.ActorID, obstacle error) (id identity.ActorID, err error) {
+	if len(hosts) == 0 { // The search may end here, so it must not miss an entity that has just started.
+		id, err = engine.LookUp(ctx, s.node, s.route.Name, s.node.Registry.Find)
+	} else {
+		id, err = s.node.Registry.Find(ctx, s.route.Name)
+	}
 	if err == nil {
 		return s.remember(location{actor: id}), nil
 	}

@@ -28,7 +28,7 @@ type meter struct {
 	// newMeter describes these instruments.
 	open, call, run, ack, lookup metric.Float64Histogram
 	fanout                       metric.Int64Histogram
-	cancels                      metric.Int64Counter
+	cancels, routineEnds         metric.Int64Counter
 
 	// The attributes are built in advance, so that a measurement need not allocate them.
 	opens   map[string][]metric.RecordOption // By outcome.
@@ -89,6 +89,10 @@ func newMeter(provider metric.MeterProvider, read func() (Totals, Gauges)) (*met
 	var err error
 	m.fanout, err = api.Int64Histogram(telemetry.MetricCancelFanout, metric.WithUnit("{context}"),
 		metric.WithDescription("Contexts that the cancel of an actor has reached."), metric.WithExplicitBucketBoundaries(0, 1, 2, 5, 10, 20, 50, 100, 1000, 10_000))
+	errs = append(errs, err)
+	// Metric: Entities without work that their node has ended without a failure, as when they were idle or it drained.
+	// The history does not keep these ends.
+	m.routineEnds, err = api.Int64Counter(telemetry.MetricEntityEnds, metric.WithUnit("{entity}"), metric.WithDescription("Routine ends of entities."))
 	errs = append(errs, err)
 	m.cancels, err = api.Int64Counter(telemetry.MetricCancels, metric.WithUnit("{request}"), metric.WithDescription("Cancels that were asked for here."))
 	if err = errors.Join(append(errs, err, m.observe(api))...); err != nil {
@@ -227,6 +231,13 @@ func (m *meter) LookedUp(ctx context.Context, begun int64, err error) {
 func (m *meter) Reached(contexts int) {
 	if m != nil {
 		m.fanout.Record(context.Background(), int64(contexts))
+	}
+}
+
+// EndedRoutinely counts the routine end of an entity of that kind.
+func (m *meter) EndedRoutinely(kind *Series) {
+	if m != nil {
+		m.routineEnds.Add(context.Background(), 1, kind.all)
 	}
 }
 

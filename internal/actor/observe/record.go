@@ -21,6 +21,11 @@ import (
 // Record adds e to the journal, and logs it if its kind has a log level.
 func (o *Observer) Record(e *journal.Event) {
 	o.Journal.Add(e)
+	o.logEvent(e)
+}
+
+// logEvent logs e if its kind has a log level.
+func (o *Observer) logEvent(e *journal.Event) {
 	level, ok := e.Level()
 	if !ok {
 		return
@@ -99,6 +104,13 @@ func (o *Observer) RecordActor(actor identity.ActorID, c *fault.Canceled, tasks 
 	e := journal.Event{Kind: journal.ActorCanceled, Actor: actor, Count: tasks}
 	canceledBy(&e, c)
 	o.Record(&e)
+}
+
+// LogActor logs that an actor without tasks was canceled. The journal does not get it.
+func (o *Observer) LogActor(actor identity.ActorID, c *fault.Canceled) {
+	e := journal.Event{Kind: journal.ActorCanceled, Actor: actor}
+	canceledBy(&e, c)
+	o.logEvent(&e)
 }
 
 // RecordRequest records that a cancel has reached a request. The log does not get it: whoever has begun the request

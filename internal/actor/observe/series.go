@@ -12,9 +12,9 @@ import (
 
 // A Series caches the metric attributes for one kind of actor, or for all calls.
 type Series struct {
-	attrs []attribute.KeyValue  // What all measurements of the series have in common.
-	all   metric.ObserveOption  // attrs alone, for the node's current load.
-	ok    []metric.RecordOption // attrs and the outcome of success, which needs no lock.
+	attrs []attribute.KeyValue     // What all measurements of the series have in common.
+	all   metric.MeasurementOption // attrs alone.
+	ok    []metric.RecordOption    // attrs and the outcome of success, which needs no lock.
 
 	mu    sync.Mutex                          // Guards ended.
 	ended map[[2]string][]metric.RecordOption // By outcome and type of error.

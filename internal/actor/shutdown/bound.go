@@ -46,6 +46,11 @@ func (b *Bound) Hold(d time.Duration) { b.Raise(d + b.limits.Grace) }
 // Wait waits until ended is closed. It returns false if the bound, which may grow meanwhile, passes first, or if
 // Limits.Hard is closed. The bound counts from the call, and Wait adds Limits.More to it.
 func (b *Bound) Wait(ended <-chan struct{}) bool {
+	select {
+	case <-ended: // This spares the timer.
+		return true
+	default:
+	}
 	for since := time.Now(); ; {
 		timer := time.NewTimer(time.Until(since.Add(b.Get() + b.limits.More)))
 		select {

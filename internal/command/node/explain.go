@@ -45,7 +45,7 @@ func failure(err error) error {
 	if e, ok := errors.AsType[*httpapi.StatusError](err); ok {
 		switch e.Type {
 		case "urn:tandem:not-found":
-			return cli.Errorf(cli.NotFound, "logs and traces go further back; or ask another registrar with --registrar", "%s", e.Detail)
+			return cli.Errorf(cli.NotFound, "logs and traces go further back; for an entity, give its name; or ask another registrar with --registrar", "%s", e.Detail)
 		case "urn:tandem:ambiguous":
 			return cli.Errorf(cli.Usage, remote.HintDigits, "%s", e.Detail)
 		}
@@ -67,7 +67,8 @@ eight digits are enough.
 
 In place of ID, the name of a singleton or an entity shows which node holds that name, and
 why the last holder lost it. That needs a registrar, not ` + natsFlag() + ` or --gateway. Such a
-name has priority over a label.
+name has priority over a label. Use it for an entity that has ended as idle or with its node,
+because the history does not keep such ends.
 
 ` + labelHelp + `
 
