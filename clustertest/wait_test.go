@@ -43,7 +43,7 @@ func TestWait_asksOnlyTheDispatcherAndOnce(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.spawn(s.back, grind.Serve(s.work))
 		s.wantResult(1, s.queue(grind, 0, cluster.RunOptions{}))
-		run := s.queue(grind, 1, cluster.RunOptions{})
+		run := s.queue(grind, 0, cluster.RunOptions{Delay: time.Second})
 		for _, when := range []string{"before", "long after"} {
 			if awaits, others := s.questionsDuring(func() { s.wantResult(1, run) }); awaits != 1 || len(others) > 0 {
 				s.Errorf("%s the end, Wait asks the dispatcher %d times, and also about %v", when, awaits, others)
@@ -89,5 +89,21 @@ func TestWait_returnsAtTheEndOfAnyRun(t *testing.T) {
 				s.Errorf("a result of %d bytes arrives with %d, %v", size, len(text), err)
 			}
 		}
+	})
+}
+
+func TestWait_returnsAtItsDeadlineAlthoughTheNodeIsFrozen(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.spawn(s.back, grind.Serve(s.work))
+		run := s.queue(grind, 60, cluster.RunOptions{})
+		freeze := time.AfterFunc(4*time.Second, func() { s.Stall(s.back) })
+		defer freeze.Stop()
+		ctx, stop := context.WithTimeout(s.Context(), 5*time.Second)
+		defer stop()
+		_, err := run.Wait(ctx)
+		if deadline, _ := ctx.Deadline(); !errors.Is(err, context.DeadlineExceeded) || time.Since(deadline) > 0 {
+			s.Errorf("Wait returns %v, %v after its deadline", err, time.Since(deadline))
+		}
+		s.Release(s.back)
 	})
 }

@@ -40,20 +40,31 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (_ *output[RunSta
 	return &output[RunState]{state.Linked(ctx)}, nil
 }
 
-// Await does for r what the route does for a request with the parameter wait. The error is a problem, or the cause of ctx.
-func (l *Local) Await(ctx context.Context, r api.Wait) (RunState, error) {
-	// The handler gets no other value of the caller, which may be an endpoint or another server's handler.
+// Await does for r what the route does first for a request with the parameter wait. The state is empty if the dispatcher
+// has not told the end. The error is a problem, or the cause of ctx.
+func (l *Local) Await(ctx context.Context, r api.Wait) (none RunState, _ error) {
+	// The gateway gets no other value of the caller, which may be an endpoint or another server's handler.
 	request, stop := context.WithCancel(api.WithSender(onlyTrace(ctx), r.Sender))
 	defer stop()
 	defer context.AfterFunc(ctx, stop)()
 	request, refused := l.guard.Admit(request, r.User)
 	if refused != nil {
-		return RunState{}, refused
+		return none, refused
 	}
-	in := &getRunInput{RunID: RunID{r.Run.String()}, RawHeaders: RawHeaders{http.Header{api.HeaderReads: {r.Reads}}}}
-	state, err := l.gateway().awaitRun(request, in, r.For)
+	g := l.gateway()
+	n := g.node.Load()
+	record, err := g.awaitAtDispatcher(request, n, r.Run.String(), r.For)
 	if err != nil {
-		return state, cmp.Or(context.Cause(ctx), err)
+		return none, cmp.Or[error](context.Cause(ctx), api.Explain(err))
+	}
+	if record == nil {
+		return none, nil
+	}
+	end := runs.EndOf(record)
+	state := api.StateOf(end.Run)
+	state.AddContent(end, record) // A program may find only its own runs.
+	if state, err = convertResult(ctx, http.Header{api.HeaderReads: {r.Reads}}, n, state); err != nil {
+		return none, api.Explain(err)
 	}
 	return state, nil
 }

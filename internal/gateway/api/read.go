@@ -90,19 +90,24 @@ func DescribeRecorded(ctx context.Context, n *cluster.Node, end runs.End, record
 		found, _ := runs.Client{Node: n}.Record(ctx, end.Run) // Without a registrar, the answer lacks the arguments.
 		record = &found
 	}
-	state.Summary = record.Run.Summary
-	state.Result = end.Result
-	state.ResultGone = end.NoResult
+	state.AddContent(end, record)
+	return state
+}
+
+// AddContent adds what only the readers of a run may see of its end and its record.
+func (s *RunState) AddContent(end runs.End, record *journal.RunRecord) {
+	s.Summary = record.Run.Summary
+	s.Result = end.Result
+	s.ResultGone = end.NoResult
 	if end.Source == "" && end.Stack == "" { // Its node may not have answered.
 		end = runs.RecordedEnd(end.Run, record)
 	}
-	if state.Error = end.Failure(); state.Error == nil {
-		state.Stack = end.Stack
+	if s.Error = end.Failure(); s.Error == nil {
+		s.Stack = end.Stack
 	}
 	if json.Valid(record.Args) {
-		state.Arguments = record.Args
+		s.Arguments = record.Args
 	}
-	return state
 }
 
 // Runs lists runs of the whole cluster.

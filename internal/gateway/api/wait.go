@@ -11,6 +11,6 @@ import (
 type Wait struct {
 	runapi.Sender
 	Run   identity.UUID
-	For   time.Duration // After this time, the state of an open run will do.
+	For   time.Duration // How long it waits at most.
 	Reads string        // As in [HeaderReads].
 }

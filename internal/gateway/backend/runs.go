@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/meaning"
@@ -93,10 +94,17 @@ func (t *try) find(ctx context.Context) (a runapi.Answer, err error) {
 
 // awaitState returns the state of the run when that has ended, or the time of this try is up.
 func (t *try) awaitState(ctx context.Context) (api.RunState, error) {
-	if t.local != nil {
-		return t.local.Await(ctx, api.Wait{Sender: t.Sender, Run: t.Run, For: t.Poll, Reads: t.reads()})
+	if t.local == nil {
+		return t.gw.Await(ctx, t.Run, t.Poll, false)
 	}
-	return t.gw.Await(ctx, t.Run, t.Poll, false)
+	begun := time.Now()
+	state, err := t.local.Await(ctx, api.Wait{Sender: t.Sender, Run: t.Run, For: t.Poll, Reads: t.reads()})
+	if err != nil || state.ID == t.Run {
+		return state, err
+	}
+	// The way to the run's node can outlast ctx, so it needs a request that its client can leave.
+	ctx = client.WithHeader(api.WithSender(ctx, t.Sender), t.header(ctx))
+	return t.gw.Await(ctx, t.Run, max(0, t.Poll-time.Since(begun)).Truncate(time.Millisecond), false)
 }
 
 func (t *try) wait(ctx context.Context) (a runapi.Answer, err error) {

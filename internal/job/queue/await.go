@@ -35,8 +35,13 @@ const maxEnd = 64 << 10
 // so for a private run and a large result. It is also so for long output, for whose reader a stopping node waits.
 func WholeEnd(r *journal.RunRecord) *journal.RunRecord {
 	lacksValues := r.Partial || r.NoArgs || r.NoResult
-	lacksOutput := r.Cut || r.Frames > uint64(len(r.Output))
-	if lacksValues || lacksOutput || len(r.Args)+len(r.Result)+len(r.Details) > maxEnd {
+	output := 0
+	for _, f := range r.Output {
+		output += len(f.Data)
+	}
+	// The node counts the headers of frames, too.
+	isLong := r.Cut || r.Frames > uint64(len(r.Output)) || output > journal.MaxRecordOutput/2
+	if lacksValues || isLong || len(r.Args)+len(r.Result)+len(r.Details) > maxEnd {
 		return nil
 	}
 	return &journal.RunRecord{Run: r.Run, Args: r.Args, Result: r.Result, Details: r.Details}

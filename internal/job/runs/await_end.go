@@ -8,8 +8,13 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// glanceAtEnd is how long a client waits for a dispatcher that has not answered lately. The run's node may not need one.
-const glanceAtEnd = 500 * time.Millisecond
+const (
+	// glanceAtEnd is how long a client waits for a dispatcher that has not answered lately. The run's node may not need one.
+	glanceAtEnd = 500 * time.Millisecond
+	// Limit (failures): Wait for the end of a queued run at a dispatcher that crashes or hangs, unless the run has worked for
+	// two seconds: {}. The client then asks the node of the run.
+	pollForEnd = queue.Park + queue.AnswerTimeout
+)
 
 // AwaitEnd waits at the dispatcher for the end of the queued run of c.Me with that whole id. It returns the record
 // of the end, without the output. After nil, the caller must find the run and use [Attacher.Await], which says what is
@@ -20,21 +25,27 @@ func (c Client) AwaitEnd(ctx context.Context, id string) *journal.RunRecord {
 		return nil
 	}
 	q, await := c.queueClient(), queue.Await{Run: run, ForEnd: true, Owner: c.Me}
+	try := func(r *queue.Await, limit time.Duration) queue.Answer {
+		limited, stop := context.WithTimeout(ctx, limit)
+		defer stop()
+		a, _ := q.Try(limited, r) // The other way reports what is wrong.
+		return a
+	}
 	a := queue.Answer{More: true}
 	if !q.HasDispatcher() {
 		// Silence does not tell a parked request from a lost one, so the first asks for an answer at once.
 		glance := await
 		glance.Left = queue.Disconnected
-		brief, stop := context.WithTimeout(ctx, glanceAtEnd)
-		a, _ = q.Try(brief, &glance)
-		stop()
+		a = try(&glance, glanceAtEnd)
 	}
 	for a.More {
-		a, _ = q.Try(ctx, &await)
+		a = try(&await, pollForEnd)
 	}
-	if a.End != nil {
-		a.End.Run.InUTC()
+	// Only the details of a failure have the rest of a long reason.
+	if a.End == nil || a.End.Run.State != journal.RunFailed && len(a.End.Run.Reason) > MaxReason {
+		return nil
 	}
+	a.End.Run.InUTC()
 	return a.End
 }
 

@@ -10,14 +10,20 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// maxParked is how many Await requests wait at a time. Further ones are answered at once.
-const maxParked = 32 << 10
+const (
+	// maxParked is how many Await requests wait at a time. Further ones are answered at once.
+	maxParked = 32 << 10
+	// longRun is for how long a node has a run before its clients are sent there. They then need no polls, and learn the
+	// end even while there is no dispatcher.
+	longRun = time.Second
+)
 
 // A readerTable has the clients that wait for runs to begin or end. It also finds the runs that need such a client, and
 // have been without one for too long.
 type readerTable struct {
-	cfg   *Config
-	round *round
+	cfg      *Config
+	round    *round
+	assigned *assignmentTable
 
 	parked map[identity.UUID][]reader
 	count  int
@@ -26,9 +32,9 @@ type readerTable struct {
 }
 
 // newReaderTable returns an empty table of the clients that wait for queued runs to start.
-func newReaderTable(cfg *Config, rd *round) *readerTable {
+func newReaderTable(cfg *Config, rd *round, assigned *assignmentTable) *readerTable {
 	return &readerTable{
-		cfg: cfg, round: rd,
+		cfg: cfg, round: rd, assigned: assigned,
 		parked: make(map[identity.UUID][]reader),
 		due:    make(map[identity.UUID]*readerTimeout),
 	}
@@ -40,6 +46,8 @@ type reader struct {
 	until  time.Time
 	forEnd bool
 }
+
+func waitsForEnd(r reader) bool { return r.forEnd }
 
 // await handles a long poll for the start of a run. If the run is still queued, the call is parked until that changes
 // or the poll times out; clearing c.reply suppresses the immediate answer. A call is not parked if too many are, or if
@@ -77,23 +85,26 @@ func (rt *readerTable) await(c *call, r *queue.Await) {
 	}
 }
 
-// awaitEnd handles a long poll for the end of the run e. The client of a long run is sent to the node, where it needs no
-// polls, and learns the end even while there is no dispatcher.
+// awaitEnd handles a long poll for the end of the run e.
 func (rt *readerTable) awaitEnd(c *call, r *queue.Await, e *store.Entry) {
 	run := &e.Record.Run
-	isLong := run.State != journal.RunQueued && rt.round.now.Sub(run.Begun) >= queue.Park
 	switch {
 	case !run.Stored, r.Owner != "" && !journal.IsOwnedBy(run.By, r.Owner):
 		return
 	case !e.IsOpen():
 		c.answer.End = wholeEnd(e)
-	case isLong:
+	case rt.isLong(run.ID):
 		return
 	case r.Left != 0:
 		c.answer.More = true
 	default:
 		rt.park(c, r, rt.round.now.Add(queue.Park))
 	}
+}
+
+func (rt *readerTable) isLong(run identity.UUID) bool {
+	a := rt.assigned.of(run)
+	return a != nil && rt.round.now.Sub(a.since) >= longRun
 }
 
 // wholeEnd returns the end of the run e for an answer, or nil unless its node has reported all of it. e may be nil.
@@ -126,7 +137,6 @@ func (rt *readerTable) noteEnd(run identity.UUID) {
 // wake answers the long polls for the runs that have begun or ended in the round, which is committed. If the periodic
 // maintenance is due, it also answers the polls that timed out, so that their clients ask again.
 func (rt *readerTable) wake(isMaintenanceDue bool) {
-	waitsForEnd := func(r reader) bool { return r.forEnd }
 	for _, id := range rt.ended {
 		rt.answer(id, queue.Answer{End: wholeEnd(rt.round.runAt(id))}, waitsForEnd)
 	}
@@ -147,9 +157,19 @@ func (rt *readerTable) wake(isMaintenanceDue bool) {
 		return
 	}
 	for id := range rt.parked {
+		if rt.isLong(id) {
+			rt.answer(id, queue.Answer{}, waitsForEnd)
+		}
 		for _, forEnd := range []bool{false, true} {
 			rt.answer(id, queue.Answer{More: forEnd}, func(r reader) bool { return r.forEnd == forEnd && rt.round.hasCome(r.until) })
 		}
+	}
+}
+
+// dismiss sends the clients that wait for ends to the nodes, because the term is over.
+func (rt *readerTable) dismiss() {
+	for id := range rt.parked {
+		rt.answer(id, queue.Answer{}, waitsForEnd)
 	}
 }
 

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -103,7 +104,10 @@ func TestQ38_anEndThatLacksSomethingIsNotGiven(t *testing.T) {
 			"a dropped result": func(r *journal.RunRecord) { r.NoResult = true },
 			"a large result":   func(r *journal.RunRecord) { r.Result = make([]byte, journal.MaxRecordResult) },
 			"dropped output":   func(r *journal.RunRecord) { r.Frames = 1 },
-			"cut output":       func(r *journal.RunRecord) { r.Cut = true },
+			"long output": func(r *journal.RunRecord) {
+				r.Frames, r.Output = 1, []journal.RunFrame{{Data: make([]byte, journal.MaxRecordOutput)}}
+			},
+			"cut output": func(r *journal.RunRecord) { r.Cut = true },
 		} {
 			id := w.add()
 			answer, x := w.awaitsEnd(id), w.returns42(w.takes(a, id)[0])
@@ -147,16 +151,28 @@ func TestQ38_onlyTheOwnerOfAShortRunWaitsHere(t *testing.T) {
 		w.wantSentOn("for another owner", w.polls(&queue.Await{Run: id, ForEnd: true, Owner: owner + "2"})())
 		atOnce := w.polls(&queue.Await{Run: id, ForEnd: true, Owner: owner, Left: queue.Disconnected})()
 		later := w.polls(&queue.Await{Run: id, ForEnd: true, Owner: owner})
-		running := w.report(w.takes(a, id)[0], journal.RunRunning)
-		running.Record.Run.Begun = time.Now()
-		w.put(running)
 		w.live(queue.Park)
-		if got := later(); atOnce == nil || got == nil {
-			w.Fatalf("the owner gets %+v and %+v, want answers", atOnce, got)
+		for _, got := range []*queue.Answer{atOnce, later()} {
+			if got == nil || !got.More {
+				w.Errorf("the owner gets %+v, want to ask again", got)
+			}
 		}
-		if !atOnce.More || !later().More {
-			w.Errorf("the owner gets %+v and %+v, want to ask again", atOnce, later())
-		}
+		parked := w.awaitsEnd(id)
+		w.takes(a, id)
+		w.live(longRun)
+		w.wantSentOn("when the run has become long", parked())
 		w.wantSentOn("for a long run", w.awaitsEnd(id)())
+	})
+}
+
+func TestQ38_theEndOfATermWakesTheReaders(t *testing.T) {
+	inWorld(t, func(w *world) {
+		answer := w.awaitsEnd(w.add())
+		ended, stop := context.WithCancel(w.Context())
+		stop()
+		if err := w.queueState.run(ended, new(inbox)); err == nil {
+			w.Fatal("the term goes on")
+		}
+		w.wantSentOn("after the term", answer())
 	})
 }

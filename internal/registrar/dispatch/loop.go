@@ -18,6 +18,7 @@ var errTermOver = errors.New("its term is over: it has lost the other registrars
 // expiry of a run is due (its alarm), or an earlier round left work. A round for leftover work also takes the waiting
 // requests. A node's report changes only memory, and needs no round.
 func (s *queueState) run(ctx context.Context, in *inbox) error {
+	defer s.readers.dismiss()
 	maintenanceTimer := time.NewTimer(0)
 	defer maintenanceTimer.Stop()
 	alarm := time.NewTimer(maintainEvery)

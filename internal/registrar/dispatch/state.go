@@ -81,9 +81,9 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.timeline = &timeline{round: s.round}
 	s.witnesses = newWitnessTable(cfg, s.round)
 	s.schedules = newScheduleTable(cfg, s.round, s.pools, s.timeline, s)
-	s.readers = newReaderTable(cfg, s.round)
 	s.alarms = newAlarmTable(s.round)
 	s.assigned = newAssignmentTable(s.round)
+	s.readers = newReaderTable(cfg, s.round, s.assigned)
 	s.losses = newLossMonitor(cfg, s.round, s.order, s.detector, s.assigned, s.timeline)
 	s.retries = newRetryTable(s.round, s.assigned)
 	s.markers = newMarkerTable(s.round, s.ancestry, s.assigned)
