@@ -65,7 +65,8 @@ func TestAwait_refusesAnUnknownRun(t *testing.T) {
 // returns42 returns the report that the run r has begun, and has returned 42.
 func (w *world) returns42(r journal.Run) *queue.Exchange {
 	x := w.ends(r, journal.RunOK)
-	x.Ended[0].Run.Begun, x.Ended[0].Result, x.Ended[0].NoArgs = time.Now(), []byte("42"), false
+	x.Ended[0].Run.Begun, x.Ended[0].Result = time.Now(), []byte("42")
+	x.Ended[0].NoArgs = false
 	return x
 }
 
@@ -121,7 +122,8 @@ func TestQ38_anEndThatLacksSomethingIsNotGiven(t *testing.T) {
 
 func TestQ38_theReportOfAnotherNodeIsNoEnd(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, b, id := w.join("a", "job"), w.join("b", "job"), w.add()
+		a, b := w.join("a", "job"), w.join("b", "job")
+		id := w.add()
 		answer, x := w.awaitsEnd(id), w.returns42(w.takes(a, id)[0])
 		x.Node = b.Node
 		w.ask(x)
