@@ -47,10 +47,13 @@ func hashedKeyword(kind, text string) keyword {
 
 // ownerKeywords returns the index keywords for an owner's name. Only the first two levels are indexed: alice/bob/x
 // yields those of alice and alice/bob.
-func ownerKeywords(name string) (all []keyword) {
-	parts := strings.SplitN(name, "/", 3)
-	for n := range min(len(parts), 2) {
-		all = append(all, hashedKeyword(byOwner, strings.Join(parts[:n+1], "/")))
+func ownerKeywords(name string) []keyword {
+	const usual = 6 // The keywords of a run follow these.
+	first, rest, hasMore := strings.Cut(name, "/")
+	all := append(make([]keyword, 0, usual), hashedKeyword(byOwner, first))
+	if hasMore {
+		second, _, _ := strings.Cut(rest, "/")
+		all = append(all, hashedKeyword(byOwner, first+"/"+second))
 	}
 	return all
 }
