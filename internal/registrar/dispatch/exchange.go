@@ -18,29 +18,6 @@ type pick struct {
 	rank     int // Its position among the runs of the round.
 }
 
-// A budget says how many more runs fit into the commit of a round, and into one of its answers.
-type budget struct {
-	runs, bytes int           // Of the commit.
-	inAnswer    map[*call]int // The bytes that each answer has so far.
-	maxAnswer   int
-}
-
-// fits reports whether c may get one more run of that weight. An answer always has room for its first.
-func (b *budget) fits(c *call, weight int) bool {
-	fitsAnswer := b.inAnswer[c] == 0 || b.inAnswer[c]+min(weight, maxAnswerWeight) <= b.maxAnswer
-	return fitsAnswer && b.runs > 0 && b.bytes >= weight
-}
-
-func (b *budget) spend(c *call, weight int) {
-	b.runs--
-	b.bytes -= weight
-	b.inAnswer[c] += min(weight, maxAnswerWeight)
-}
-
-// maxAnswerWeight is the most that a run takes in an answer: a request of up to MaxInline bytes, and as much again for
-// the rest.
-const maxAnswerWeight = 2 * queue.MaxInline
-
 // take picks runs for the free workers that nodes report in calls, and removes them from the dispatch order. The number
 // is limited by the size of an answer, and by how many assignments one commit may have. A node on which runs keep
 // failing is throttled (isFree is false), and gets at most one trial run.

@@ -103,6 +103,10 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 			s.round.senderTime, needsProof = c.sent, true
 		}
 	}
+	// A wait for a new run arrives just before its node asks for it, and must not hold that up.
+	for _, a := range callsOf[*queue.Await](calls) {
+		s.round.useCached(a.Run)
+	}
 	if err := s.round.read(ctx, named); err != nil {
 		return err
 	}

@@ -89,14 +89,19 @@ func (a *prefetchCache) keepNew(e *store.Entry) {
 	}
 }
 
+// useCached spares the round a read of the run id, if the cache has it.
+func (rd *round) useCached(id identity.UUID) {
+	cached, isCached := rd.ahead.entries[id]
+	if _, isRead := rd.entries[id]; isCached && !isRead {
+		rd.entries[id] = cached.Entry
+	}
+}
+
 // readTaken loads the runs that were picked for nodes into rd.entries, from the cache if possible. The same read
 // fetches others, the runs that a request is about to change in bulk.
 func (rd *round) readTaken(ctx context.Context, taken map[identity.UUID]pick, others []identity.UUID) error {
 	for id := range taken {
-		cached, isCached := rd.ahead.entries[id]
-		if _, isRead := rd.entries[id]; isCached && !isRead {
-			rd.entries[id] = cached.Entry
-		}
+		rd.useCached(id)
 	}
 	return rd.read(ctx, append(slices.Collect(maps.Keys(taken)), others...))
 }

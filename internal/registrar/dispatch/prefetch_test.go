@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -120,10 +121,11 @@ func TestAhead_keepsNewRunsOfABusySubqueue(t *testing.T) {
 	})
 }
 
-func TestAhead_aLoneRunIsAssignedWithoutARead(t *testing.T) {
+func TestAhead_aLoneRunIsAwaitedAndAssignedWithoutARead(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, id := w.join("a", "job"), w.add()
 		before := w.reads
+		w.round(&queue.Await{Run: id})
 		w.finishes(a, id)
 		if reads := w.reads - before; reads > 0 {
 			t.Errorf("a lone run has taken %d reads, want none", reads)
