@@ -229,11 +229,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	a, err := q.Try(lag.Watch(ctx, c.node.Journal().Internal(door.Key{}).Transfers().Moved), &req.Exchange)
 	if err == nil {
 		c.position.advance(a.Position)
-		if apply := func() { c.applyAnswer(ctx, req, &a, time.Since(sent)) }; c.startsAtOnce(req, &a) {
-			c.outbox.notes.Gather(apply)
-		} else {
-			apply()
-		}
+		c.applyAnswer(ctx, req, &a, time.Since(sent))
 	}
 	c.mu.Lock()
 	// Free the workers that got no run, and wake those who wait for the answer.
@@ -249,21 +245,36 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
+// notesPerWrite is how many new runs share the write of their notes. With more, the other processors would stand still
+// until a large answer is admitted.
+const notesPerWrite = 16
+
 // applyAnswer forgets what the dispatcher has now stored, applies its decisions about retries, and starts the new runs.
 func (c *consumer) applyAnswer(ctx context.Context, req *request, a *queue.Answer, roundTrip time.Duration) {
-	c.mu.Lock()
-	c.lastRoundTrip = roundTrip
-	c.settleRequest(req, a)
-	c.mu.Unlock()
-	for i := range a.Assigned {
-		c.startAssigned(ctx, req, &a.Assigned[i])
+	c.outbox.notes.Gather(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.lastRoundTrip = roundTrip
+		c.settleRequest(req, a)
+	})
+	for some := range slices.Chunk(a.Assigned, notesPerWrite) {
+		start := func() {
+			for i := range some {
+				c.startAssigned(ctx, req, &some[i])
+			}
+		}
+		if c.startsAtOnce(req, some) {
+			c.outbox.notes.Gather(start)
+		} else {
+			start()
+		}
 	}
 }
 
-// startsAtOnce reports whether the runs of a need no download and no second confirmation, so that none holds up another.
-func (c *consumer) startsAtOnce(req *request, a *queue.Answer) bool {
-	for i := range a.Assigned {
-		if len(a.Assigned[i].Waiting.Parts) > 0 {
+// startsAtOnce reports whether these runs need no download and no second confirmation, so that none holds up another.
+func (c *consumer) startsAtOnce(req *request, some []queue.Assignment) bool {
+	for i := range some {
+		if len(some[i].Waiting.Parts) > 0 {
 			return false
 		}
 	}
@@ -433,7 +444,8 @@ func (p *reservation) giveUp() {
 // more runs the node could get. A lease is how long a run may work without contact to the registrars. If only a part of
 // an ended run's record was sent, c.outbox keeps the record until all of it is stored. c.mu is held.
 func (c *consumer) settleRequest(req *request, a *queue.Answer) {
-	for _, e := range c.ended[:len(req.Ended)] {
+	for i := range req.Ended {
+		e := &c.ended[i]
 		delete(c.held, e.record.Run.ID)
 		c.decrementBusy(e.reserver.pool)
 		if !e.record.Partial {

@@ -41,13 +41,13 @@ func (m *Manager) finish(r *run, a answer) {
 		if e == mismatched {
 			m.prepareMismatch(r, o.cause)
 		}
-		m.enterFinalState(r, o)
+		m.enterFinalState(r, &o)
 	}
 	// A run that left no record or went back to the queue is not over, and has no end to log.
 	isOver := r.state == over
 	// While a retry is undecided, r.End still shows the run as open, and r.undecidedEnd has the real end.
 	end := *cmp.Or(r.undecidedEnd, &r.End)
-	info := end.Run
+	info := &end.Run
 	m.mu.Unlock()
 	if !isOver {
 		return
@@ -56,8 +56,8 @@ func (m *Manager) finish(r *run, a answer) {
 	if info.Begun.IsZero() {
 		r.assignment.traceWait(info.Ended)
 	}
-	if level := endLevel(&info, o); m.log.Enabled(r.ctx, level) {
-		m.logEnd(r, level, &info, o.isSnooze())
+	if level := endLevel(info, &o); m.log.Enabled(r.ctx, level) {
+		m.logEnd(r, level, info, o.isSnooze())
 	}
 }
 
@@ -76,7 +76,7 @@ func (m *Manager) logEnd(r *run, level slog.Level, info *journal.Run, isSnooze b
 
 // endLevel returns the level at which the end of a run is logged. The name of an entity has the key of a user, so only a
 // failure shows it.
-func endLevel(info *journal.Run, o outcome) slog.Level {
+func endLevel(info *journal.Run, o *outcome) slog.Level {
 	switch {
 	case !actorname.IsEntity(info.Actor.Name):
 		return slog.LevelInfo
@@ -88,7 +88,7 @@ func endLevel(info *journal.Run, o outcome) slog.Level {
 
 // enterFinalState does what the new state of r requires. A run that never began is either dropped, which leaves no
 // trace but the error for its client, or returned to the queue. Any other run gets its outcome. m.mu is held.
-func (m *Manager) enterFinalState(r *run, o outcome) {
+func (m *Manager) enterFinalState(r *run, o *outcome) {
 	if r.beginTimer != nil {
 		r.beginTimer.Stop()
 	}
@@ -121,7 +121,7 @@ func (r *run) leaveNode() {
 
 // conclude gives r the outcome o, and reports it to the registrars. If a retry may follow, readers still see the run as
 // open until the dispatcher decides. Otherwise the end is published at once. m.mu is held.
-func (m *Manager) conclude(r *run, o outcome) {
+func (m *Manager) conclude(r *run, o *outcome) {
 	open, end := r.Run, o.end
 	end.Run.Ended = time.Now().UTC()
 	r.wave, r.cancelSpan = o.wave, o.cancelSpan

@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/worker"
 )
 
-// A follower applies to a run what its slot says about the handler. It implements [goworker.Follower].
+// A follower applies to a run what its slot says about the handler.
 type follower struct {
 	m    *Manager
 	r    *run
@@ -43,12 +43,12 @@ func (f *follower) markBegun() {
 	}
 }
 
-// Progressed implements [goworker.Follower].
+// Progressed sets the progress of the run.
 func (f *follower) Progressed(p attempt.Progress) {
 	f.m.setProgress(f.r, pool.ProgressOf(worker.Progress(p)))
 }
 
-// Expired implements [goworker.Follower].
+// Expired ends the lease of the run.
 func (f *follower) Expired() {
 	if f.r.guard != nil {
 		f.r.guard.Expire()

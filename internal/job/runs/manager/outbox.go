@@ -91,13 +91,11 @@ func (o *outbox) addBegin(r *run) {
 // If the write takes too long, the error refuses the run as busy. If the run is canceled first, the error is the cause
 // of ctx.
 func (o *outbox) awaitNote(ctx context.Context) error {
-	// A node without a state directory keeps no notes.
-	if o.notes == nil {
-		return nil
+	err := o.notes.AwaitWrite(ctx, noteTimeout)
+	if errors.Is(err, notes.ErrSlow) {
+		return errSlowDisk
 	}
-	ctx, stop := context.WithTimeoutCause(ctx, noteTimeout, errSlowDisk)
-	defer stop()
-	return o.notes.AwaitWrite(ctx)
+	return err
 }
 
 var errSlowDisk = fmt.Errorf("%w: this node could not note the run within %v; check the disk of its state directory", cluster.ErrBusy, noteTimeout)

@@ -197,7 +197,7 @@ func (pf *prefetcher) withdraw(r *run) {
 	}
 	m.argBytes -= r.argSize
 	r.transition(workRefused)
-	m.enterFinalState(r, outcome{})
+	m.enterFinalState(r, &outcome{})
 	r.stop(nil)
 	close(r.done)
 }

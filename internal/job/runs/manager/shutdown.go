@@ -117,7 +117,7 @@ func (m *Manager) CancelAll(why error) {
 		r.stop(why)
 		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun.
 		if !r.holdsUpOthers() && r.transition(nodeStopped) {
-			m.conclude(r, m.outcomeOf(r, answer{err: context.Cause(r.ctx)})) // Now, since the node may be gone before the work has ended.
+			m.conclude(r, new(m.outcomeOf(r, answer{err: context.Cause(r.ctx)}))) // Now, since the node may be gone before the work has ended.
 		}
 	}
 	m.mu.Unlock()
@@ -174,7 +174,7 @@ func (m *Manager) Leave(ctx context.Context) {
 		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun. The
 		// latter needs no end, because only its client knows of it.
 		if r.transition(nodeStopped) {
-			m.conclude(r, m.outcomeOf(r, answer{err: why}))
+			m.conclude(r, new(m.outcomeOf(r, answer{err: why})))
 		}
 	}
 	// Send the ends through the journal, too, in case there is no dispatcher.

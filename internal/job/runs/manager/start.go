@@ -167,24 +167,29 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 			// Hand over the reserved worker now. Only the cleanup is deferred.
 			defer useWorker(r, by)()
 		}
-		work := m.work
-		if t.isForEntity() {
-			work = m.workAtEntity
-		} else if r.inGo != nil {
-			work = m.workInSlot
-		}
-		a := work(r, m.node.Portal(s.Actor), &s.Spec)
-		if awaitsWork {
-			a.err = m.awaitGone(r, &a)
-		}
-		if r.tracker != nil {
-			a.Facts = r.tracker.Facts()
-			r.tracker.Close()
-		}
-		r.closePrinted()
-		m.unguard(r, &s.Spec, &a)
-		m.finish(r, a)
+		m.do(r, s, awaitsWork)
 	})
+}
+
+// do does the work of r, and records its end. With awaitsWork, it first waits until that work is gone.
+func (m *Manager) do(r *run, s *runs.StartRequest, awaitsWork bool) {
+	work := m.work
+	if r.assignment.isForEntity() {
+		work = m.workAtEntity
+	} else if r.inGo != nil {
+		work = m.workInSlot
+	}
+	a := work(r, m.node.Portal(s.Actor), &s.Spec)
+	if awaitsWork {
+		a.err = m.awaitGone(r, &a)
+	}
+	if r.tracker != nil {
+		a.Facts = r.tracker.Facts()
+		r.tracker.Close()
+	}
+	r.closePrinted()
+	m.unguard(r, &s.Spec, &a)
+	m.finish(r, a)
 }
 
 // isLeaving reports whether the node drains or closes. m.mu is not held.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
@@ -99,7 +100,7 @@ func (f *File) LeaveResults(ctx context.Context, results []queue.Result) {
 	f.results = results
 	f.mu.Unlock()
 	chans.Signal(f.mustWrite)
-	_ = f.await(ctx, func() bool { return f.hasResults() || f.failure != nil }) // Close tries again.
+	_ = f.await(ctx, nil, func() bool { return f.hasResults() || f.failure != nil }) // Close tries again.
 }
 
 // hasResults reports whether the disk has the current results. f.mu is held.
@@ -180,16 +181,24 @@ func (f *File) Size() int {
 
 // AwaitWrite waits until the notes added so far, which record the start and end of runs, would outlast a crash of this
 // process. After a failed write, it is enough that the file is marked as incomplete, because recovery then does not
-// take a missing note for a run that never began. Only the end of ctx is an error. A nil File has nothing to wait for.
-func (f *File) AwaitWrite(ctx context.Context) error {
+// take a missing note for a run that never began. The error is the cause of ctx, or [ErrSlow] after timeout. A nil File has
+// nothing to wait for.
+func (f *File) AwaitWrite(ctx context.Context, timeout time.Duration) error {
 	if f == nil {
 		return nil
 	}
 	f.mu.Lock()
-	taken := f.lastAdded
+	taken, written := f.lastAdded, f.written
 	f.mu.Unlock()
-	return f.await(ctx, func() bool { return f.written >= taken })
+	if written >= taken {
+		return nil
+	}
+	// Each run waits here, and a ctx with a deadline would cost it several times as much.
+	return f.await(ctx, time.After(timeout), func() bool { return f.written >= taken })
 }
+
+// ErrSlow says that the disk has not taken a write in time.
+var ErrSlow = errors.New("the notes are not written in time")
 
 // AwaitSync waits until the run records added so far would outlast a power cut. It is best effort: if the disk fails,
 // which the File logs itself, it stops waiting and returns nil. Only the end of ctx is an error. A nil File has nothing
@@ -203,11 +212,11 @@ func (f *File) AwaitSync(ctx context.Context) error {
 	// This tells the background goroutine not to put the sync off.
 	f.lastAwaited = wanted
 	f.mu.Unlock()
-	return f.await(ctx, func() bool { return f.synced >= wanted || f.failure != nil })
+	return f.await(ctx, nil, func() bool { return f.synced >= wanted || f.failure != nil })
 }
 
-// await waits for isDone, which is called with f.mu held.
-func (f *File) await(ctx context.Context, isDone func() bool) error {
+// await waits for isDone, which is called with f.mu held. expired may be nil.
+func (f *File) await(ctx context.Context, expired <-chan time.Time, isDone func() bool) error {
 	for {
 		f.mu.Lock()
 		if isDone() {
@@ -222,6 +231,8 @@ func (f *File) await(ctx context.Context, isDone func() bool) error {
 		f.mu.Unlock()
 		select {
 		case <-changed:
+		case <-expired:
+			return ErrSlow
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

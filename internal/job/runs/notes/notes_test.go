@@ -3,6 +3,7 @@
 package notes
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -54,7 +55,7 @@ func TestFile_N5_staysSmallAndLocked(t *testing.T) {
 		end := endOf(100 << 10)
 		f.End(end, nil)
 		f.Forget(end.Run.ID)
-		f.AwaitWrite(t.Context())
+		f.AwaitWrite(t.Context(), time.Hour)
 		if found := dirAt(path).Scan(); len(found) > 0 {
 			t.Fatalf("the notes of a live node are found: %+v", found[0])
 		}
@@ -135,7 +136,7 @@ func TestFile_N1_outlastsAFullDisk(t *testing.T) {
 			isFull.Store(true)
 			f.Begin(identity.New(), nil)
 			f.End(endOf(1), nil)
-			f.AwaitWrite(t.Context()) // The work goes on.
+			f.AwaitWrite(t.Context(), time.Hour) // The work goes on.
 			synctest.Wait()
 			isFull.Store(!getsRoom)
 			time.Sleep(2 * repairPause)
@@ -153,7 +154,7 @@ func TestDir_N3_aCopyProvesOnlyItsEnds(t *testing.T) {
 	copied, linked := t.TempDir(), t.TempDir()
 	f := create(dirAt(original))
 	f.End(endOf(1), nil)
-	f.AwaitWrite(t.Context())
+	f.AwaitWrite(t.Context(), time.Hour)
 	os.CopyFS(copied, os.DirFS(original))
 	os.Link(f.path, filepath.Join(linked, filepath.Base(f.path)))
 	f.crash()
@@ -314,5 +315,25 @@ func TestGather_sharesOneWriteButHoldsBackNoEnd(t *testing.T) {
 			f.End(endOf(1), nil)
 			hasWritten(2, "after an end")
 		})
+	})
+}
+
+func TestAwaitWrite_givesUpOnASlowDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := dirAt(t.TempDir())
+		d.write = func(f *os.File, data []byte) (int, error) {
+			time.Sleep(time.Minute)
+			return f.Write(data)
+		}
+		f := create(d)
+		defer f.crash()
+		f.Begin(identity.New(), nil)
+		if err := f.AwaitWrite(t.Context(), time.Second); !errors.Is(err, ErrSlow) {
+			t.Errorf("a short wait: %v, want ErrSlow", err)
+		}
+		if err := f.AwaitWrite(t.Context(), time.Hour); err != nil {
+			t.Errorf("a long wait: %v", err)
+		}
 	})
 }
