@@ -49,7 +49,7 @@ func TestRuns_behaveAlikeOnEveryPath(t *testing.T) {
 		for name, test := range map[string]func(*testing.T){
 			"values": p.values, "ends": p.ends, "refusals": p.refusals, "bad options": p.badOptions, "duplicates": p.duplicates,
 			"lists": p.lists, "order": p.order, "chains": p.chains, "tree": p.tree, "schedules": p.schedules, "programs": p.programs, "python": p.python,
-			"own cancel": p.ownCancel, "cancel outlasts its caller": p.cancelOutlastsItsCaller,
+			"own cancel": p.ownCancel, "cancel outlasts its caller": p.cancelOutlastsItsCaller, "queue all": p.queueAll,
 		} {
 			t.Run(p.name+"/"+name, func(t *testing.T) {
 				t.Parallel()

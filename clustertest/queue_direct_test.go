@@ -95,3 +95,28 @@ func TestQueue_withoutHTTPIsCanceledAfterItsCallerHasLeft(t *testing.T) {
 		}
 	})
 }
+
+func TestQueueAll_isCanceledAfterItsCallerHasLeft(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.spawn(s.back, grind.Serve(s.work))
+		s.queue(grind, 0, cluster.RunOptions{Delay: time.Hour})
+		local := gateway.ForPrograms(s.Context(), s.front)
+		all := []api.NewRun{newRun(runopt.Options{Delay: time.Hour}), newRun(runopt.Options{Delay: time.Hour})}
+		s.Cut(nil, s.front)
+		short, stop := context.WithTimeout(s.Context(), 100*time.Millisecond)
+		defer stop()
+		if _, err := local.QueueAll(short, all); !errors.Is(err, context.DeadlineExceeded) {
+			s.Fatalf("without an answer, QueueAll gives %v, want the deadline", err)
+		}
+		s.Heal()
+		_, err := s.back.StopOwner(s.Context(), all[0].Owner, nil)
+		s.must(err)
+		time.Sleep(2 * queue.AnswerTimeout)
+		for i := range all {
+			run, err := client.InProcess(local).Run(api.WithSender(s.Context(), all[i].Sender), all[i].ID.String())
+			if err != nil || run.State != journal.RunCanceled {
+				s.Errorf("run %d is %q, %v, want it canceled", i, run.State, err)
+			}
+		}
+	})
+}

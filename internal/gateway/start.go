@@ -155,7 +155,8 @@ func (s *start) queue() (a *answer, isFinal bool) {
 	id, j := cmp.Or(s.in.mode.Run, identity.New()), s.j
 	ctx, stop := s.outlastClient(id)
 	defer stop()
-	if s.in.mode.Run == id && !s.work.BypassesQueue(s.in.Name) { // With its id, the client can repeat the start at another server.
+	mayMove := api.SenderOf(ctx).Owner == "" // The client of a gateway in its own process has no other.
+	if mayMove && s.in.mode.Run == id && !s.work.BypassesQueue(s.in.Name) { // With its id, it can repeat the start at another server.
 		watched, unwatch := untilTrouble(ctx)
 		defer unwatch()
 		ctx = watched

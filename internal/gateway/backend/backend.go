@@ -59,7 +59,11 @@ func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 		ctx = client.WithHeader(api.WithSender(ctx, r.Sender), t.header(ctx))
 	}
 	if r.Op != runapi.Call && r.Op != runapi.Cancel { // These last as long as the work, which the gateway limits.
-		limited, stop := lag.WithTimeout(ctx, r.Poll+answerTimeout)
+		withTimeout := lag.WithTimeout
+		if r.Op == runapi.Queue && b.Local != nil { // Such a start has a context of its own, so this one hears of no slow link.
+			withTimeout = context.WithTimeout
+		}
+		limited, stop := withTimeout(ctx, r.Poll+answerTimeout)
 		defer stop()
 		ctx = limited
 	}
