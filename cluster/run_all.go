@@ -129,7 +129,8 @@ func (b *bulk) requestAt(i int) (r runRequest) {
 func (b *bulk) gather(first int) runapi.Request {
 	all := b.common.Request
 	all.Op = runapi.QueueAll
-	end, size, hasOldID := min(first+b.most, len(b.states)), 0, false
+	end := min(first+b.most, len(b.states))
+	size, hasOldID := 0, false
 	all.NewRuns = make([]runapi.NewRun, 0, end-first)
 	for i := first; i < end; i++ {
 		r := b.requestAt(i)
@@ -137,11 +138,13 @@ func (b *bulk) gather(first int) runapi.Request {
 		size += run.Size()
 		// The servers may place an older id by its arrival, which is behind the new ids of the same request.
 		isNewID := r.options != nil && r.options.ID == "" && b.states[i].sentAs == identity.UUID{}
-		differs := i > first && r.Format != all.Format || hasOldID && isNewID
+		wouldOvertake := hasOldID && isNewID
+		differs := wouldOvertake || i > first && r.Format != all.Format
 		if r.err != nil || differs || size > runapi.MaxNewBytes {
 			break
 		}
-		all.NewRuns, all.Format, hasOldID = append(all.NewRuns, run), r.Format, !isNewID
+		all.NewRuns = append(all.NewRuns, run)
+		all.Format, hasOldID = r.Format, !isNewID
 	}
 	return all
 }
@@ -160,7 +163,8 @@ func (b *bulk) queueTogether(ctx context.Context, first int) (queued int, isWhol
 	isUnsure := a.IsUnsure || a.Failure != nil && a.Failure.MayHaveActed
 	queued = min(len(a.Queued), len(r.NewRuns))
 	for i := range r.NewRuns {
-		if s := &b.states[first+i]; i < queued {
+		s := &b.states[first+i]
+		if i < queued {
 			s.sentAs, s.run = r.NewRuns[i].ID, a.Queued[i]
 		} else if isUnsure {
 			s.sentAs = r.NewRuns[i].ID

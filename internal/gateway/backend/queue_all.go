@@ -18,7 +18,8 @@ func (t *try) queueAll(ctx context.Context) (a runapi.Answer, _ error) {
 	all, one := make([]api.NewRun, 0, len(wanted)), *t
 	for i := range wanted {
 		r := &wanted[i]
-		one.Arg, one.Command, one.Options = r.Arg, r.Command, r.Options
+		one.Arg, one.Command = r.Arg, r.Command
+		one.Options = r.Options
 		spec, wrong := one.runSpec()
 		if wrong != nil || r.ID == (identity.UUID{}) {
 			break

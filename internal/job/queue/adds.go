@@ -47,7 +47,10 @@ type Added struct {
 // on it, so it must not change.
 func (a *Add) Queued() journal.Run {
 	r := a.Record.Run
-	r.State, r.Stored, r.Kept, r.Summary, r.Since = journal.RunQueued, true, true, "", r.Since.UTC()
+	r.State = journal.RunQueued
+	r.Stored, r.Kept = true, true
+	r.Summary = ""
+	r.Since = r.Since.UTC()
 	return r
 }
 

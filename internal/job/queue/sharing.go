@@ -118,7 +118,8 @@ func (s *sharing) goesAlone() bool {
 func (c *Client) sendOpen() {
 	s := &c.sharing
 	m := s.open
-	s.open, s.underWay, s.sentAt = nil, s.underWay+1, time.Now()
+	s.open = nil
+	s.underWay, s.sentAt = s.underWay+1, time.Now()
 	m.sending.Go(func() {
 		defer m.cancel()
 		m.added, m.err = c.tryAdds(m.ctx, &m.adds)

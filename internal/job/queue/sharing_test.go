@@ -117,7 +117,8 @@ func TestStarts_thatShareAMessageFailAlone(t *testing.T) {
 		q := &slowQueue{level: queue.Level, maxPayload: 1 << 20}
 		c := clientOf(t, q)
 		ctx, cancel := context.WithCancel(t.Context())
-		lone, canceled, bad, good := startOn(t.Context(), c, ""), startOn(ctx, c, ""), startOn(t.Context(), c, "bad"), startOn(t.Context(), c, "")
+		lone, canceled := startOn(t.Context(), c, ""), startOn(ctx, c, "")
+		bad, good := startOn(t.Context(), c, "bad"), startOn(t.Context(), c, "")
 		cancel()
 		if err := canceled(); !errors.Is(err, queue.ErrUnanswered) {
 			t.Errorf("the canceled start gets %v", err)

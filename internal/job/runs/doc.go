@@ -32,7 +32,7 @@
 // # Inside
 //
 // start.go, submit.go and key.go start runs, repeat.go decides when a start is sent again, and stored.go encodes
-// requests for the queue. reader.go, peek.go and replay.go read output, and await_end.go gets only the end.
+// requests for the queue. in_order.go queues many at once. reader.go, peek.go and replay.go read output, and await_end.go gets only the end.
 // cancel.go, stop.go, batch.go and kept.go cancel, after resolve.go has asked a registrar (ids.go) what an id means.
 // follow.go takes a reader from one attempt (attempt.go) to the next. tree.go cancels and awaits descendants.
 // protocol.go, frame.go and record.go have what managers send and store. earlier.go reads records of release 0.4.

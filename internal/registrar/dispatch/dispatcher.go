@@ -96,13 +96,14 @@ type call struct {
 
 // send sends the answer of c, unless c was parked as a long poll.
 func (c *call) send(cfg *Config) {
-	switch {
-	case c.reply == "":
-	case c.message != nil:
-		cfg.answer(c.reply, c.message.answer())
-	default:
-		cfg.answer(c.reply, c.answer)
+	if c.reply == "" {
+		return
 	}
+	if c.message != nil {
+		cfg.answer(c.reply, c.message.answer())
+		return
+	}
+	cfg.answer(c.reply, c.answer)
 }
 
 // callsOf yields the calls whose requests are of the kind R, each with its request.
