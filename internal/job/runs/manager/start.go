@@ -173,13 +173,13 @@ func (m *Manager) launch(r *run, s *runs.StartRequest) {
 
 // do does the work of r, and records its end. With awaitsWork, it first waits until that work is gone.
 func (m *Manager) do(r *run, s *runs.StartRequest, awaitsWork bool) {
-	work := m.work
+	perform := m.work
 	if r.assignment.isForEntity() {
-		work = m.workAtEntity
+		perform = m.workAtEntity
 	} else if r.inGo != nil {
-		work = m.workInSlot
+		perform = m.workInSlot
 	}
-	a := work(r, m.node.Portal(s.Actor), &s.Spec)
+	a := perform(r, m.node.Portal(s.Actor), &s.Spec)
 	if awaitsWork {
 		a.err = m.awaitGone(r, &a)
 	}
