@@ -71,7 +71,7 @@ var columns = [...]struct{ name, typ string }{
 // addTo adds to t the values that store r in tandem_entries, in the order of columns. The last two, head and body,
 // encode the entry. The others serve indexes and people, and are NULL where they do not apply to its kind.
 func (r row) addTo(t *table) {
-	var kind, state, subjects, words string
+	var kind, state, words string
 	var run journal.Run
 	var claimed identity.UUID
 	var key []byte
@@ -115,10 +115,6 @@ func (r row) addTo(t *table) {
 			words = strings.Join(r.CallWords(), " ")
 		}
 	}
-	// These are the ids by which an event, or the summary of a cancel, can be looked up.
-	for _, id := range r.Subjects() {
-		subjects += hex.EncodeToString(id[:]) + " "
-	}
 	head, body := encode(r.Entry)
 	// follows is the version that the stored row must still have, or NULL for any. IsPinned exempts the row from
 	// removal, and HasKey keeps it for as long as idempotency keys last. Restored warns that the run may have begun or
@@ -139,7 +135,7 @@ func (r row) addTo(t *table) {
 	t.id(run.Node.UUID)
 	t.bytes(key)
 	t.id(claimed)
-	for _, s := range [...]string{subjects, run.By, run.Actor.Name, run.Endpoint, run.Node.Name, run.Group} {
+	for _, s := range [...]string{subjectsOf(r.Entry), run.By, run.Actor.Name, run.Endpoint, run.Node.Name, run.Group} {
 		t.text(s, maxText)
 	}
 	t.number(int64(run.Priority), r.Record != nil)
@@ -153,6 +149,14 @@ func (r row) addTo(t *table) {
 	t.id(r.SortID)
 	t.bytes(head)
 	t.bytes(body)
+}
+
+// subjectsOf returns the ids by which an event, or the summary of a cancel, can be looked up.
+func subjectsOf(e *store.Entry) (subjects string) {
+	for _, id := range e.Subjects() {
+		subjects += hex.EncodeToString(id[:]) + " "
+	}
+	return subjects
 }
 
 // sanitizeText returns the start of s as a text that PostgreSQL takes.
@@ -256,7 +260,8 @@ func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
 		}
 		// While the row has its body, the record has its own flags.
 		h.NoArgs, h.NoResult = lean.Record.NoArgs, lean.Record.NoResult
-		lean.Record.NoArgs, lean.Record.NoResult, lean.Record.Cut = r.NoArgs, r.NoResult, r.Cut
+		lean.Record.NoArgs, lean.Record.NoResult = r.NoArgs, r.NoResult
+		lean.Record.Cut = r.Cut
 	// A note holds other data, such as a schedule. Only a piece of a large request (NotePart) goes into the body.
 	case e.Note != nil && e.Note.Kind == store.NotePart && len(e.Note.Data) > 0:
 		n := *e.Note
