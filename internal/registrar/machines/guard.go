@@ -124,7 +124,7 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 		// NATS does not name the sender, but the reply subject has the uuid of the only node that can read the answer.
 		node := inboxOwner(reply)
 		sender := g.cachedRole(node)
-		if sender == roleTrusted || rule.allows(data) || !g.cfg.IsNeeded() {
+		if sender == roleTrusted || !g.cfg.IsNeeded() || rule.allows(data) {
 			handle(subject, reply, data)
 			return
 		}
