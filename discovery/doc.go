@@ -162,7 +162,6 @@
 //	registrar.go         start and stop; registrar_config.go has the settings
 //	registrar_loop.go    the loop around the core
 //	registrar_probe.go   the probe itself, and the broker's reports of closed connections
-//	registrar_survey.go  how the probes of one step share a question to the brokers
 //	registrar_state.go   what is saved over a restart
 //	registrar_items.go   what nodes list and watch; registrar_directory.go serves it
 //	group*.go            one memberlist, on which both gossip groups are built

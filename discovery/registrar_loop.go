@@ -103,7 +103,6 @@ func (r *Registrar) step(in input) {
 			r.recordEvent(o.event)
 		}
 	}
-	var probes []probe
 	for _, o := range out {
 		switch o.action {
 		case actPublish:
@@ -116,15 +115,16 @@ func (r *Registrar) step(in input) {
 			if r.gossip != nil {
 				r.gossip.Broadcast(o.to, o.messages[0])
 			}
+		// A probe waits for the network, so it runs outside the loop. The core limits how many run.
 		case actProbe:
-			probes = append(probes, o.probe)
+			r.wg.Go(func() {
+				res := r.runProbe(o.probe)
+				r.submit(input{probeResult: &res})
+			})
 		case actEvent: // Handled above.
 		case actFinish:
 			o.command.finish(o.result, o.err)
 		}
-	}
-	if len(probes) > 0 {
-		r.startProbes(probes)
 	}
 }
 

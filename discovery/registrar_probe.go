@@ -80,26 +80,15 @@ func (r *Registrar) retryDisconnects() {
 	}
 }
 
-// startProbes runs the probes of one step. They wait for the network, so they run outside the loop. The core limits how
-// many run.
-func (r *Registrar) startProbes(probes []probe) {
-	s := r.newSurvey(len(probes))
-	for _, p := range probes {
-		r.wg.Go(func() {
-			res := r.runProbe(p, s)
-			r.submit(input{probeResult: &res})
-		})
-	}
-}
-
 // runProbe asks three sources whether an instance is alive: the instance itself, the ring of all processes, and the
 // brokers, which know its subscriptions. An answer from the instance is decisive. Otherwise the result says which
 // other source still sees it.
 //
 // A question costs the brokers much, so they are asked only when the first try has failed, beside the second one.
-func (r *Registrar) runProbe(p probe, s *survey) probeResult {
+func (r *Registrar) runProbe(p probe) probeResult {
 	// The other sources get the time of one try, because a registrar that asked for a vote does not wait much longer.
-	deadline := time.Now().Add(r.requester.Timeout(probeWait, 1))
+	begun := time.Now()
+	deadline := begun.Add(r.requester.Timeout(probeWait, 1))
 	ctx, stop := context.WithCancel(r.done)
 	defer stop()
 	firstTry, endTry := context.WithTimeout(ctx, probeWait)
@@ -107,7 +96,8 @@ func (r *Registrar) runProbe(p probe, s *survey) probeResult {
 	if p.hasFailed {
 		endTry()
 	}
-	var isMember, holds, known bool
+	var isMember, holds, isCutShort bool
+	known := r.cfg.Oracle == nil // Then no broker is asked, so no answer is missing.
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if isMember = r.answersPing(p); isMember {
@@ -116,17 +106,18 @@ func (r *Registrar) runProbe(p probe, s *survey) probeResult {
 	})
 	wg.Go(func() {
 		<-firstTry.Done()
-		if ctx.Err() == nil {
-			holds, known = s.holds(ctx, p.node.UUID)
+		if !known && ctx.Err() == nil {
+			holds, known = r.cfg.Oracle.Holds(ctx, r.subjects.Probe(p.node.UUID))
 		}
+		isCutShort = !known && ctx.Err() != nil
 	})
 	answer, err := r.requester.Probe(r.done, p.node.UUID, identity.UUID{}, p.tries)
 	if err == nil {
-		s.unanswered.Add(-1)
 		stop() // The answer makes the other sources irrelevant.
 		wg.Wait()
 		return probeResult{probe: p, answer: answer.Update}
 	}
+	isAskedLate := !p.hasFailed && time.Since(begun) >= probeWait
 	endTry()
 	defer time.AfterFunc(time.Until(deadline), stop).Stop()
 	wg.Wait()
@@ -137,6 +128,10 @@ func (r *Registrar) runProbe(p probe, s *survey) probeResult {
 		res.seenBy = "the membership"
 	// External brokers may not say who subscribes. But a probe that was not refused had a subscriber.
 	case holds, !known && !res.noResponders:
+		res.seenBy = sourceBrokers
+	// Only a later try was refused, which left the brokers no time. Waiting for them would delay the result, and the first
+	// try had a subscriber. The next probe asks them at once.
+	case isAskedLate && isCutShort:
 		res.seenBy = sourceBrokers
 	}
 	return res

@@ -22,7 +22,7 @@ func TestRegistrar_asksRingAndBrokersConcurrently(t *testing.T) {
 		net.Cut(ring.Addr(), n.Addr())
 		began := time.Now()
 		vote := probe{node: identity.NodeID{UUID: id}, tries: 1, hasFailed: true}
-		if res := r.runProbe(vote, &survey{registrar: r}); res.seenBy != "" {
+		if res := r.runProbe(vote); res.seenBy != "" {
 			t.Errorf("%s sees a member that is cut off", res.seenBy)
 		}
 		if took := time.Since(began); took > probeWait {

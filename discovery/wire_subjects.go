@@ -90,9 +90,6 @@ func (s subjects) Name(name string) string {
 // Probe is where a node answers registrars and other nodes.
 func (s subjects) Probe(node identity.UUID) string { return s.prefix + "n." + node.String() + ".probe" }
 
-// Probes matches the Probe subjects of all nodes.
-func (s subjects) Probes() string { return s.prefix + "n.*.probe" }
-
 // Ack is where registrars acknowledge a node's log.
 func (s subjects) Ack(node identity.UUID) string { return s.prefix + "n." + node.String() + ".ack" }
 

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-
-	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 const (
@@ -19,7 +17,6 @@ const (
 
 	surveyTimeout = 300 * time.Millisecond // how long Holds waits for answers
 	surveyPage    = 64                     // the most connections in one answer
-	listPage      = 1024                   // the same for a list of all subscribers
 	surveyAnswers = 1024                   // the most unread answers; beyond that, the result is unknown
 	serverTTL     = 5 * time.Minute        // how long a server that has answered is expected to answer again
 )
@@ -32,49 +29,26 @@ const (
 // other than those of package broker rarely allow that question. Then all servers that have answered within
 // the last five minutes must answer again, so the first call cannot give a known negative result.
 func (n *NATS) Holds(ctx context.Context, subject string) (holds, known bool) {
-	s := newSurvey(subject, surveyPage)
-	known = n.survey(ctx, s)
-	return s.holds, s.holds || known
-}
-
-// Internal is the door for the other packages of Tandem. Programs cannot call it.
-func (n *NATS) Internal(door.Key) natsDoor { return natsDoor{n} }
-
-// A natsDoor has what internal packages need of a bus.
-type natsDoor struct{ bus *NATS }
-
-// Held is like [NATS.Holds] for all subjects of a pattern at once. It returns the subscriptions of the connections that
-// subscribe to one of them. If known is false, some may be missing.
-func (d natsDoor) Held(ctx context.Context, pattern string) (subjects map[string]bool, known bool) {
-	s := newSurvey(pattern, listPage)
-	s.held = make(map[string]bool)
-	known = d.bus.survey(ctx, s)
-	for _, shown := range s.pages {
-		// A connection that ends between two pages shifts the others, so one of them may be on neither.
-		known = known && shown < listPage
-	}
-	return s.held, known
-}
-
-// survey runs s, and reports whether its result is known.
-func (n *NATS) survey(ctx context.Context, s *survey) (known bool) {
 	ctx, stop := context.WithTimeout(ctx, surveyTimeout)
 	defer stop()
+	s := &survey{subject: subject, pages: make(map[string]int), complete: make(map[string]bool), linked: make(map[string][]string)}
 	err := n.runSurvey(ctx, s)
 	before := n.remember(s.complete)
 	switch {
-	case err == nil: // A subscriber was found, or every server has listed all its connections.
-		return true
+	case s.holds:
+		return true, true
+	case err == nil: // Every server has listed all its connections.
+		return false, true
 	case !errors.Is(err, errNoRouteInfo) && len(s.linked) > 0: // Routes are reported, but an answer is missing.
-		return false
+		return false, false
 	}
 	// The routes are unknown, so require a complete answer from each server that answered recently.
 	for _, server := range before {
 		if !s.complete[server] {
-			return false
+			return false, false
 		}
 	}
-	return len(before) > 0
+	return false, len(before) > 0
 }
 
 // errNoRouteInfo means that the servers do not answer the request for their routes.
@@ -144,19 +118,10 @@ func (n *NATS) remember(servers map[string]bool) (before []string) {
 // A survey collects the answers of all servers to the question whether subject has a subscriber.
 type survey struct {
 	subject  string
-	pageSize int
 	holds    bool                // a subscriber was found
-	held     map[string]bool     // if not nil, it collects all subscriptions, and holds stays false
 	pages    map[string]int      // by server: how many connections it has listed so far
 	complete map[string]bool     // by server: whether it has listed all its connections
 	linked   map[string][]string // by server: the servers that it has routes to
-}
-
-func newSurvey(subject string, pageSize int) *survey {
-	return &survey{
-		subject: subject, pageSize: pageSize,
-		pages: make(map[string]int), complete: make(map[string]bool), linked: make(map[string][]string),
-	}
 }
 
 // request asks for a page of the connections that subscribe to the subject, or to a pattern that
@@ -167,7 +132,7 @@ func (s *survey) request(offset int) []byte {
 		Subscriptions bool   `json:"subscriptions"`
 		Offset        int    `json:"offset"`
 		Limit         int    `json:"limit"`
-	}{s.subject, true, offset, s.pageSize})
+	}{s.subject, true, offset, surveyPage})
 	return data
 }
 
@@ -190,19 +155,13 @@ func (s *survey) addPage(data []byte) {
 	}
 	server, shown := page.Server.ID, len(page.Data.Connections)
 	for _, c := range page.Data.Connections {
-		if s.held == nil {
-			s.holds = s.holds || slices.Contains(c.Subjects, s.subject)
-			continue
-		}
-		for _, subject := range c.Subjects {
-			s.held[subject] = true
-		}
+		s.holds = s.holds || slices.Contains(c.Subjects, s.subject)
 	}
 	if page.Data.Offset != s.pages[server] {
 		return
 	}
 	s.pages[server] += shown
-	s.complete[server] = shown < s.pageSize // A page that is not full is the last one.
+	s.complete[server] = shown < surveyPage // A page that is not full is the last one.
 }
 
 // nextOffset returns the highest offset at which a server has more connections to list, or 0 if all lists are

@@ -8,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
@@ -59,24 +58,6 @@ func TestHolds_A18_countsOnlyExactSubscriptions(t *testing.T) {
 	wantHolds(t, asker, "n.1.probe", true, true)
 	_ = node.Close()
 	testkit.Eventually(t, "the connection is gone", func() bool { holds, known := asker.Holds(testkit.Soon(t), "n.1.probe"); return !holds && known })
-}
-
-func TestHeld_listsTheSubscribersOfAllServers(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	asker := named(t, a.URL(), "asker").Internal(door.Key{})
-	hold(t, named(t, a.URL(), "observer"), "n.*.probe") // It must not end the survey.
-	hold(t, named(t, a.URL(), "near"), "n.1.probe")
-	hold(t, named(t, b.URL(), "far"), "n.2.probe")
-	hold(t, named(t, b.URL(), "other"), "m.3.probe")
-	var held map[string]bool
-	testkit.Eventually(t, "both servers answer", func() (known bool) {
-		held, known = asker.Held(testkit.Soon(t), "n.*.probe")
-		return known && held["n.2.probe"]
-	})
-	if !held["n.1.probe"] || held["m.3.probe"] {
-		t.Errorf("Held = %v, want n.1.probe and not m.3.probe", held)
-	}
 }
 
 // Registrars ask for many nodes at once when many are lost.

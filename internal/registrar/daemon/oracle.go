@@ -17,15 +17,12 @@ const (
 	limitedFrom = 128
 	// searchBurst is how far searches may be ahead of that rate.
 	searchBurst = 10 * time.Second
-	// searchesPerList is the cost of a list of all nodes, in searches for one.
-	searchesPerList = 3
 )
 
 // A limitedOracle limits the questions whether a node still subscribes. For each, every broker visits all of its
 // connections. When many nodes of a large cluster are late, that work would make further ones late.
 type limitedOracle struct {
 	next  discovery.Oracle
-	list  func(ctx context.Context, pattern string) (subjects map[string]bool, known bool)
 	nodes *atomic.Int64 // The size of the cluster.
 
 	mu     sync.Mutex // Guards paidAt.
@@ -34,33 +31,19 @@ type limitedOracle struct {
 
 // Holds implements [discovery.Oracle]. Beyond the limit, the result is unknown, as if the brokers had not answered.
 func (o *limitedOracle) Holds(ctx context.Context, subject string) (holds, known bool) {
-	if !o.allow(1) {
+	if o.nodes.Load() >= limitedFrom && !o.allow(time.Now()) {
 		return false, false
 	}
 	return o.next.Holds(ctx, subject)
 }
 
-// Held answers for many probes at once, within the same limit. The registrar finds this method by a type assertion.
-func (o *limitedOracle) Held(ctx context.Context, pattern string) (subjects map[string]bool, known bool) {
-	if !o.allow(searchesPerList) {
-		return nil, false
-	}
-	return o.list(ctx, pattern)
-}
-
-// allow reports whether the brokers may be asked, and if so, counts that many searches.
-func (o *limitedOracle) allow(searches int64) bool {
-	nodes := o.nodes.Load()
-	if nodes < limitedFrom {
-		return true
-	}
+func (o *limitedOracle) allow(now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now := time.Now()
 	ahead := max(0, o.paidAt.Sub(now))
 	if ahead >= searchBurst {
 		return false
 	}
-	o.paidAt = now.Add(ahead + time.Duration(searches*nodes)*time.Second/searchedPerSecond)
+	o.paidAt = now.Add(ahead + time.Duration(o.nodes.Load())*time.Second/searchedPerSecond)
 	return true
 }

@@ -12,24 +12,6 @@ type noSubscribers struct{}
 
 func (noSubscribers) Holds(context.Context, string) (holds, known bool) { return false, true }
 
-func TestLimitedOracle_countsAListAsSeveralSearches(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		lists := 0
-		o := &limitedOracle{nodes: new(atomic.Int64), list: func(context.Context, string) (map[string]bool, bool) {
-			lists++
-			return nil, true
-		}}
-		o.nodes.Store(500)
-		for range 100 {
-			o.Held(t.Context(), "probes")
-		}
-		if lists != 7 {
-			t.Errorf("%d of 100 lists are fetched, want 7", lists)
-		}
-	})
-}
-
 func TestLimitedOracle_asksLessInLargerClusters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

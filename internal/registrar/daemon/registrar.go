@@ -365,8 +365,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		},
 		// NATS helps to detect failures: it shows whether a silent node still subscribes (Oracle), which connections
 		// ended, and whether its servers are cut off from each other (Split).
-		Oracle:      &limitedOracle{next: r.bus, list: r.bus.Internal(door.Key{}).Held, nodes: &r.nodeCount},
-		Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
+		Oracle: &limitedOracle{next: r.bus, nodes: &r.nodeCount}, Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
 	})
 	if err != nil {
 		return err
