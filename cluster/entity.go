@@ -113,15 +113,14 @@ func followFor[Ret any](ctx context.Context, p *Portal, endpoint string, do func
 }
 
 // current returns the actor that p leads to now, without starting one.
-func (p *Portal) current(ctx context.Context) (identity.ActorID, error) {
+func (p *Portal) current(ctx context.Context, find finder[identity.ActorID]) (identity.ActorID, error) {
 	if err := p.check(); err != nil {
 		return identity.ActorID{}, err
 	}
 	if p.route == nil {
 		return p.id, nil
 	}
-	n := p.node.engine
-	return engine.LookUp(ctx, n, p.node.router.Own(ctx, p.route).Name, n.Registry.Find)
+	return find(ctx, p.node.router.Own(ctx, p.route).Name)
 }
 
 // FindHolder returns a live actor of that name, for a cancel. If no actor has the name, it returns what holds it, such
@@ -130,18 +129,21 @@ func (p *Portal) current(ctx context.Context) (identity.ActorID, error) {
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) FindHolder(ctx context.Context, name string) (*Portal, error) {
-	p, err := n.Find(ctx, name)
+	p, err := n.findWith(ctx, name, n.engine.Registry.Find)
 	if errors.Is(err, ErrNotFound) {
 		return n.unlisted(ctx, name, err)
 	}
 	return p, err
 }
 
-// unlisted returns what holds a name for which Find has failed with missing.
+// unlisted returns what holds a name for which the registry has failed with missing. That includes an entity whose
+// registration is late.
 func (n *Node) unlisted(ctx context.Context, name string, missing error) (*Portal, error) {
 	names := []string{name}
 	if r := entity.Parse(name); r != nil {
 		names = slices.Compact([]string{r.Name, n.router.Own(ctx, r).Name})
+	} else if other, ok := entity.OtherName(name, missing); ok {
+		names = append(names, other)
 	}
 	for _, name := range names {
 		switch id, err := n.engine.Holder(ctx, name); {

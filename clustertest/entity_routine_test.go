@@ -100,9 +100,7 @@ func TestEntity_routineEndsAreCountedAndNotStored(t *testing.T) {
 			pass(time.Second) // A task ends a moment after its call has returned.
 			tt.act(t, c, host)
 			pass(time.Second)
-			ends := slices.DeleteFunc(host.Journal().Events(), func(e journal.Event) bool {
-				return e.Kind != journal.ActorCanceled && e.Kind != journal.ActorGone || e.Actor.Name == "kind:lamp"
-			})
+			ends := endsOfLamps(host)
 			if counted := routineEnds(t, reader); counted != tt.counted || int64(len(ends)) != tt.stored {
 				t.Errorf("%s: %d ends are counted, want %d; want %d events, got %+v", name, counted, tt.counted, tt.stored, ends)
 			}
@@ -121,6 +119,8 @@ func TestEntity_isCalledAndFoundBeforeItsRegistrationArrives(t *testing.T) {
 		"Cancel": func(ctx context.Context, n *cluster.Node) (any, error) {
 			return nil, n.Entity("lamp", "a").Cancel(ctx, nil)
 		},
+		"CancelAll":  func(ctx context.Context, n *cluster.Node) (any, error) { return n.CancelAll(ctx, name, nil) },
+		"FindHolder": func(ctx context.Context, n *cluster.Node) (any, error) { return n.FindHolder(ctx, name) },
 		"Call": func(ctx context.Context, n *cluster.Node) (any, error) {
 			return work.Call(ctx, n.Entity("lamp", "a"), "")
 		},
@@ -182,5 +182,62 @@ func TestEntity_hooksDoNotWaitForTheDeregistrationButTheNameDoes(t *testing.T) {
 		if err := drainWithin(t, host, time.Second); err == nil || !strings.Contains(err.Error(), "under names") {
 			t.Errorf("the name was given back, because the drain has returned %v", err)
 		}
+	})
+}
+
+func TestEntity_isCanceledByIDBeforeItsRegistrationArrives(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ calls, isShort bool }{{false, false}, {true, false}, {true, true}} {
+		clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
+			var callee *cluster.Portal
+			kind := lampOf(func(own *cluster.Nursery) {
+				c.Partition(own.Node())
+				if tt.calls {
+					own.Go(func(ctx context.Context) error { _, _ = work.Call(ctx, callee, ""); return nil })
+				}
+			}, func() error { return nil })
+			host, other := c.Start(cluster.Config{Name: "host", Kinds: []cluster.Kind{kind}}), c.Node("other")
+			must.Get(host.Spawn(t.Context(), "callee", work.Serve(func(ctx context.Context, _ string) (string, error) { <-ctx.Done(); return "", nil })))
+			callee = must.Get(host.Find(t.Context(), "callee"))
+			pass(10*time.Second + 100*time.Millisecond) // No heartbeat is due, which would bring the registration.
+			succeeds(t, host.Entity("lamp", "a"), "")
+			lamp := must.Get(host.Find(t.Context(), "entity:lamp:a")).ID()
+			pass(time.Millisecond) // The registration is lost.
+			c.Heal()
+			id := lamp.UUID.String()
+			if tt.isShort {
+				id = journal.Short(lamp.UUID)
+			}
+			if got, err := other.CancelID(t.Context(), id, nil); err != nil || !slices.Equal(got, []journal.Target{{Actor: lamp}}) {
+				t.Errorf("%+v: canceled %v, %v, want the entity", tt, got, err)
+			}
+		})
+	}
+}
+
+func TestEntity_keepsItsEventsIfACloseInterruptsItsKeepAlive(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const lamps = 3
+		kind := lampOf(func(own *cluster.Nursery) {
+			own.Go(func(ctx context.Context) error { defer cluster.KeepAlive(ctx)(); <-ctx.Done(); return nil })
+		}, func() error { return nil })
+		host := c.Start(cluster.Config{Name: "host", Kinds: []cluster.Kind{kind}})
+		for i := range lamps {
+			succeeds(t, host.Entity("lamp", fmt.Sprint(i)), "")
+		}
+		pass(time.Second)
+		_ = host.Close()
+		pass(time.Second)
+		if ends := endsOfLamps(host); len(ends) != 2*lamps {
+			t.Errorf("want %d events, got %+v", 2*lamps, ends)
+		}
+	})
+}
+
+// endsOfLamps returns the events of host about the ends of entities.
+func endsOfLamps(host *cluster.Node) []journal.Event {
+	return slices.DeleteFunc(host.Journal().Events(), func(e journal.Event) bool {
+		return e.Kind != journal.ActorCanceled && e.Kind != journal.ActorGone || e.Actor.Name == "kind:lamp"
 	})
 }

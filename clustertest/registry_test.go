@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 const listedEcho = cluster.Func[string, string]("echo")
@@ -104,6 +105,11 @@ func TestActors_selectsByNameNodeAndKind(t *testing.T) {
 		c.Start(cluster.Config{Name: "h", Kinds: []cluster.Kind{room, other}})
 		for key, kind := range map[string]string{"é/*:%%": "room", strings.Repeat("x", 300): "room", "k": "room:2"} {
 			must.Get(listedEcho.Call(ctx, a.Entity(kind, key), ""))
+		}
+		for kind, want := range map[string]int{"room": 2, "room:2": 1} { // An entity takes calls before it is listed.
+			testkit.Eventually(t, "the entities are listed", func() bool {
+				return len(must.Get(a.Actors(ctx, cluster.ActorFilter{Kind: kind}))) >= want
+			})
 		}
 		must.Get(b.Spawn(ctx, "shop", listedEcho.Serve(echo)))
 		must.Get(a.Spawn(ctx, "shop", listedEcho.Serve(echo)))

@@ -11,21 +11,25 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
-// findAgain calls find for as long as that finds nothing, and node says that it has registered an actor with the name.
-// A node of release 0.6.0 never says so. That is right, because its actors wait for their registration.
+// findAgain calls find for as long as that finds nothing, until node is gone or denies that it has registered an actor
+// with the name. A node of release 0.6.0 always denies it. Its actors wait for their registration.
 func (c *Client) findAgain(ctx context.Context, name string, node identity.UUID, find func() error) error {
 	begun := time.Now()
 	probe := &message{Kind: kindProbe, Node: node, Name: name}
 	for pause := retryDelay; node != c.cfg.Node.UUID && !c.IsGone(node); pause = min(2*pause, maxPause) {
 		answer, err := c.requester.Request(ctx, c.subjects.Probe(node), probe, probeWait, probeTries)
-		if isRefused(err) || err == nil && !answer.Has { // The node is dead, or the actor still starts or has ended.
+		if err == nil && !answer.Has { // The actor still starts, or has ended.
 			break
+		}
+		doubt := "no registrar has heard of its actor"
+		if err != nil { // Even a refusal does not prove its death, because the node may be reconnecting.
+			doubt = "it does not answer"
 		}
 		if err := find(); !errors.Is(err, fault.ErrNotFound) {
 			return err
 		}
 		if time.Since(begun) >= c.searchTimeout() || sleep.For(ctx, pause) != nil {
-			why := fmt.Sprintf("node %v holds the name, but no registrar has heard of its actor", node)
+			why := fmt.Sprintf("node %v holds the name, but %s", node, doubt)
 			return fmt.Errorf("find %q: %w", name, lookupError(ctx, &doubtError{why}))
 		}
 	}

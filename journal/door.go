@@ -65,6 +65,9 @@ func (d nodeDoor) SetWaiting(waiting func() []work.Item) { d.node.waiting = wait
 // SetSearch gives the node the function that searches its running contexts.
 func (d nodeDoor) SetSearch(search contextSearch) { d.node.search = search }
 
+// SetEntity gives the node the function that returns its live entity with an id, or zero.
+func (d nodeDoor) SetEntity(entity func(identity.UUID) identity.ActorID) { d.node.entity = entity }
+
 // SetCallers gives the node the function that says who has called an actor.
 func (d nodeDoor) SetCallers(of func(actor string) *calls.Counts) { d.node.callers = of }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
@@ -184,6 +185,12 @@ func (l *Locator) find(id string) (found Located) {
 		return found
 	}
 	answers, silent, isComplete := l.askFor(id, nodes)
+	if entity, ok := l.lateEntity(id, answers, actors); ok {
+		found.Targets = append(found.Targets, Target{Actor: entity})
+		if wholeID(id) != (identity.UUID{}) {
+			return found
+		}
+	}
 	if !isComplete {
 		found.Silent, found.Doubt = silent, uncertainty
 	}
@@ -205,6 +212,38 @@ func (l *Locator) find(id string) (found Located) {
 	found.More = found.More || len(found.Targets) > maxBatch
 	found.Targets, found.Silent = found.Targets[:min(len(found.Targets), maxBatch)], found.Silent[:min(len(found.Silent), maxBatch)]
 	return found
+}
+
+// lateEntity returns an entity with id that runs, although it is not among the registered actors. Nodes look up only whole
+// ids. So a part of an id finds such an entity only by its contexts, which must not be canceled in its place.
+func (l *Locator) lateEntity(id string, answers []*batch, registered []identity.ActorID) (entity identity.ActorID, ok bool) {
+	whole := wholeID(id)
+	if whole == (identity.UUID{}) {
+		opener, ok := unregisteredOpener(id, answers, registered)
+		if !ok {
+			return entity, false
+		}
+		whole = opener.UUID
+		answers, _ = askAll(l.Bus, newSubjects(l.Realm), []identity.NodeID{opener.Node}, question{Running: true, ID: whole.String()}, 1)
+	}
+	for _, b := range answers {
+		if b.Entity.UUID == whole && b.Entity.Node == b.Node {
+			return b.Entity, true
+		}
+	}
+	return entity, false
+}
+
+// unregisteredOpener returns an entity with id that has opened a context in answers, and is not registered.
+func unregisteredOpener(id string, answers []*batch, registered []identity.ActorID) (opener identity.ActorID, ok bool) {
+	for _, b := range answers {
+		for _, t := range b.targets(id) {
+			if actorname.IsEntity(t.Opener.Name) && matches(t.Opener.UUID, id) && !slices.Contains(registered, t.Opener) {
+				return t.Opener, true
+			}
+		}
+	}
+	return opener, false
 }
 
 // targets returns the contexts and requests in b that match id. It must filter them, because nodes of earlier

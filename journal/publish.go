@@ -71,6 +71,8 @@ type Node struct {
 	transfers lag.Meter
 	listing   listing
 
+	entity func(identity.UUID) identity.ActorID // See SetEntity. It may be nil.
+
 	hasMetHistory atomic.Bool // A registrar that keeps a history has answered a question.
 
 	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
@@ -266,6 +268,9 @@ func (n *Node) answerRunning(q *question, b *batch) {
 				b.Callees = callees
 				b.IsOpener = len(callees) > 0 || slices.ContainsFunc(b.Events, func(e Event) bool { return e.Actor.UUID == id })
 			}
+		}
+		if n.entity != nil {
+			b.Entity = n.entity(wholeID(q.ID))
 		}
 		b.Events = b.Events[:min(len(b.Events), maxBatch)]
 	}

@@ -120,6 +120,9 @@ type batch struct {
 	Public []identity.UUID `cbor:"20,keyasint,omitempty"`
 	// Callers answers question.CallersOf, unless the node is of an earlier release.
 	Callers *calls.Counts `cbor:"21,keyasint,omitempty"`
+	// Entity answers a question for a whole ID: the node runs that entity, which the registrars may not have yet. Earlier
+	// releases neither set nor read it.
+	Entity identity.ActorID `cbor:"22,keyasint,omitzero"`
 	// Tails has the latest output of open runs, encoded by package runs. Such a batch has nothing else, and registrars
 	// of earlier releases take it for an empty one.
 	Tails []byte `cbor:"30,keyasint,omitempty"`

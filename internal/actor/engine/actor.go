@@ -37,6 +37,7 @@ type Actor struct {
 	cleansUp  bool                           // It has work beside its tasks, such as a nursery.
 	isService bool                           // It belongs to the node, and is not registered.
 	hasFailed bool                           // Its end is in the EndReport of the node, whose mutex guards this field.
+	wasHeld   bool                           // Its end has interrupted work under KeepAlive. mu guards it.
 	extras    atomic.Pointer[extras]         // nil until it is needed. It is set under mu.
 	cleanup   latch                          // Closed by EndCleanup.
 	term      *Term                          // The term under which it runs, or nil.

@@ -273,6 +273,7 @@ func (t *Term) Shut() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.gate.isShut = true
+	t.noteHolds()
 	if t.ending != nil {
 		t.ending.isAtOnce = true
 		t.ending.signal()

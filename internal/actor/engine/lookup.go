@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
@@ -17,9 +18,15 @@ func LookUp[T any](ctx context.Context, n *Node, name string, find func(context.
 	if !errors.Is(err, fault.ErrNotFound) || !actorname.IsEntity(name) {
 		return found, err
 	}
-	holding, _ := n.Leases.Ask(ctx, name) // While no voter answers, no entity starts.
+	holding, unanswered := n.Leases.Ask(ctx, name)
 	if ctx.Err() != nil {
 		return found, context.Cause(ctx)
+	}
+	if unanswered != nil {
+		if found, err = find(ctx, name); errors.Is(err, fault.ErrNotFound) { // The registration may have arrived meanwhile.
+			err = fmt.Errorf("%w: no actor is called %q, but %w", fault.ErrUnreachable, name, unanswered)
+		}
+		return found, err
 	}
 	if holding.Holder == (identity.NodeID{}) {
 		return found, err
@@ -29,4 +36,12 @@ func LookUp[T any](ctx context.Context, n *Node, name string, find func(context.
 		return err
 	})
 	return found, err
+}
+
+// liveEntity returns the entity of n with that id, or zero. With it, a search by id does not depend on the registration.
+func (n *Node) liveEntity(id identity.UUID) identity.ActorID {
+	if a := n.Actor(id); a != nil && a.isEntity() && !a.IsEnding() {
+		return a.ID
+	}
+	return identity.ActorID{}
 }

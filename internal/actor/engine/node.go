@@ -103,6 +103,7 @@ func (n *Node) Listen(b transport.Bus, port transport.PortConfig) (err error) {
 	n.Observer.Journal.IsService = n.isUnlisted
 	n.Observer.Journal.Internal(door.Key{}).SetSearch(n.describeRunning)
 	n.Observer.Journal.Internal(door.Key{}).SetCallers(n.CallersOf)
+	n.Observer.Journal.Internal(door.Key{}).SetEntity(n.liveEntity)
 	return n.Observer.Journal.Serve(b, port.Realm, n.oldest)
 }
 

@@ -22,8 +22,20 @@ func (a *Actor) postponeEvents(c *fault.Canceled) bool {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.isRoutine = true
-	return true
+	a.isRoutine = !a.wasHeld
+	return a.isRoutine
+}
+
+// noteHolds keeps the end of an entity from being routine if it interrupts work under KeepAlive. The cancel of the actor
+// would be too late to look, because that work may have returned by then. t.mu must be held.
+func (t *Term) noteHolds() {
+	if t.gate.holds == 0 || t.owner == nil {
+		return
+	}
+	a := t.owner.Actor()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.wasHeld = true
 }
 
 // RecordEnd follows the hooks of an entity. If its end began as routine, RecordEnd counts it, or records its events after

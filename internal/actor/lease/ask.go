@@ -3,10 +3,12 @@ package lease
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/transport"
@@ -40,8 +42,10 @@ func (c *Client) Ask(ctx context.Context, name string) (h Holding, err error) {
 		return h, err
 	case ctx.Err() != nil:
 		return h, errUnanswered
+	case errors.Is(err, fault.ErrUnreachable):
+		return h, nil
 	}
-	return h, nil
+	return h, fmt.Errorf("no registrar can be asked who holds the name: %w", err)
 }
 
 func (s *Server) answerHolder(_, reply string, name []byte) {
