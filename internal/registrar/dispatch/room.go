@@ -57,18 +57,6 @@ func (u *usage) count(e *store.Entry, sign int64) {
 	}
 }
 
-// weightOf returns how many bytes the assignment of the waiting run e takes at most, in an answer or in a commit. That
-// may have the run twice, because of its template for a retry.
-func weightOf(e *store.Entry) int {
-	r, w := &e.Record.Run, e.Waiting
-	size := e.Size() + len(r.Actor.Name) + len(r.Endpoint) + len(r.By) + len(r.Group) + len(r.Schedule)
-	size += len(w.Endpoint) + len(w.LaterOptions) + len(w.Parts)*len(r.ID)
-	if e.Record.Args == nil { // A new term loads the runs without their arguments.
-		size += w.Size
-	}
-	return min(2*size, maxWeight)
-}
-
 // weightIn returns a weight that no waiting run of subqueue exceeds. So a round knows how many fit before it reads them.
 func (u *usage) weightIn(subqueue queue.Subqueue) int { return cmp.Or(u.largest[subqueue], maxWeight) }
 
