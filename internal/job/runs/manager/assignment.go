@@ -54,7 +54,8 @@ type assignment struct {
 
 // startAssigned starts a run that the dispatcher has assigned in answer to req, this node's request for work. If that
 // fails for a reason that may pass, it returns the run to the queue. After any other failure, the run ends as failed.
-func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Assignment) {
+// The caller ends the returned span.
+func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Assignment) trace.Span {
 	// req lists the queues from which the node wants runs, with reserved workers for each. a.Want is an index into that
 	// list. A run that was not asked for is ignored. The dispatcher asks about it later, and then gets it back.
 	reserved, isPrefetched := req.takeReservation(a.Want)
@@ -63,7 +64,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		defer c.mu.Unlock()
 		// Stop renewing the run's lease, which tells the registrars that this node has the run.
 		c.leases.remove(a.Run.ID)
-		return
+		return noSpan
 	}
 	// after is the outcome of the work that the run waited for. confirmed is the last time at which the run was known
 	// to be this node's. promised is how long the run may go without a reader before it is canceled.
@@ -89,6 +90,8 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	c.held[s.ID] = true
 	c.lastStart = time.Now()
 	if !isPrefetched {
+		c.turns++
+		taken.reserver.lastTurn = c.turns
 		taken.reserver.reservations--
 		c.countStart(taken)
 	}
@@ -108,12 +111,11 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		// admit checks the node's limits and starts the run. Only an accepted run exports its span. A returned run gets
 		// the same span ids at its next assignment.
 		if _, err = c.host.admit(traced, a.Run.By, &s, taken); err == nil {
-			span.End()
+			return span
 		}
 	}
-	if err != nil {
-		c.refuse(ctx, taken, err)
-	}
+	c.refuse(ctx, taken, err)
+	return noSpan
 }
 
 // takeReservation uses up one of the runs that a Want asks for, and returns nil if none is left. The reservation for a

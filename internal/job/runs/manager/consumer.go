@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
@@ -88,6 +90,7 @@ type consumer struct {
 	busy          map[*pool.Pool]int     // How many of them each pool has, without those in prefetch buffers.
 	lastRoundTrip time.Duration          // How long the last exchange has taken.
 	lastStart     time.Time              // When the last run was started.
+	turns         uint64                 // How many runs have come for reserved workers.
 	pending       chan struct{}          // Closed when the exchange that may bring runs is over; nil if there is none.
 }
 
@@ -181,7 +184,11 @@ type request struct {
 	laneBytes    int // The estimated size of the Wants for lanes.
 }
 
-// wantOf returns the index of the Want of s, which it adds if necessary. The manager's lock is held.
+// wantOf returns the index of the Want of s, which it adds if necessary. That may move other Wants. The manager's lock is
+// held.
+//
+// A dispatcher serves the Wants in order until its answer is full. So the reserver whose last run came longest ago goes
+// first, and no backlog starves the others.
 func (req *request) wantOf(s *reserver) int {
 	if i := slices.Index(req.reservers, s); i >= 0 {
 		return i
@@ -189,10 +196,14 @@ func (req *request) wantOf(s *reserver) int {
 	w := queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Entities: s.isForEntities()}
 	w.Enforces, w.Defaults = s.terms()
 	s.describeCode(&w)
-	req.Wants, req.reservers = append(req.Wants, w), append(req.reservers, s)
+	i := len(req.reservers)
+	for i > 0 && req.reservers[i-1].lastTurn > s.lastTurn {
+		i--
+	}
+	req.Wants, req.reservers = slices.Insert(req.Wants, i, w), slices.Insert(req.reservers, i, s)
 	// The number of offers so far later shows whether another offer overtook the answer.
-	req.reservations, req.offers = append(req.reservations, nil), append(req.offers, s.offerCount)
-	return len(req.Wants) - 1
+	req.reservations, req.offers = slices.Insert(req.reservations, i, nil), slices.Insert(req.offers, i, s.offerCount)
+	return i
 }
 
 // workers returns for how many reserved workers req asks for runs.
@@ -258,16 +269,27 @@ func (c *consumer) applyAnswer(ctx context.Context, req *request, a *queue.Answe
 		c.settleRequest(req, a)
 	})
 	for some := range slices.Chunk(a.Assigned, notesPerWrite) {
-		start := func() {
-			for i := range some {
-				c.startAssigned(ctx, req, &some[i])
-			}
-		}
 		if c.startsAtOnce(req, some) {
-			c.outbox.notes.Gather(start)
-		} else {
-			start()
+			c.startTogether(ctx, req, some)
+			continue
 		}
+		for i := range some {
+			c.startAssigned(ctx, req, &some[i]).End()
+		}
+	}
+}
+
+// startTogether starts at most notesPerWrite runs, whose notes share a write. It ends their spans afterwards, because an
+// exporter may block.
+func (c *consumer) startTogether(ctx context.Context, req *request, some []queue.Assignment) {
+	var spans [notesPerWrite]trace.Span
+	c.outbox.notes.Gather(func() {
+		for i := range some {
+			spans[i] = c.startAssigned(ctx, req, &some[i])
+		}
+	})
+	for _, span := range spans[:len(some)] {
+		span.End()
 	}
 }
 

@@ -26,6 +26,7 @@ type backlog struct {
 	spec  *job.Spec // If not nil, all runs do this instead.
 
 	needsOption bool // Only an endpoint that turns prefetch on gets it.
+	perAnswer   int  // If not zero, the most runs in one answer.
 
 	mu        sync.Mutex       // Guards what follows.
 	waiting   map[string][]int // The milliseconds of each owner's runs. A negative one fails.
@@ -55,6 +56,9 @@ func (b *backlog) exchange(x *queue.Exchange, a *queue.Answer) {
 	for i, want := range x.Wants {
 		owner := want.Subqueue.Owner
 		n := min(want.Workers+want.Prefetch, len(b.waiting[owner]))
+		if b.perAnswer > 0 {
+			n = min(n, b.perAnswer-len(a.Assigned))
+		}
 		for _, ms := range b.waiting[owner][:n] {
 			spec := job.Spec{Endpoint: "nap", Arg: []byte(strconv.Itoa(ms)), Unattended: runs.Forever}
 			if b.spec != nil {

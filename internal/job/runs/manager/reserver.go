@@ -55,6 +55,7 @@ type reserver struct {
 	serves       []string // The endpoints of the offer that the actor has, or all those of the lane.
 	reservations int      // Workers that it has found, and for which it has no answer yet.
 	starting     int      // Runs that it has got, and that have not begun.
+	lastTurn     uint64   // The turns of its consumer when it last got a run for a worker.
 	isUnlimited  bool     // The actor has no queue: it always has room, or it holds slots.
 	pause        bool     // The actor has refused a run.
 	reportedFull time.Time

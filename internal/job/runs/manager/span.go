@@ -17,6 +17,9 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
+// noSpan records nothing.
+var noSpan = trace.SpanFromContext(context.Background())
+
 // startAttempt begins the span of an attempt of a queued run, and returns the ctx for its work. queued has the trace of
 // the client that has queued the run. The caller ends the span as soon as the node has accepted the run. So the next
 // attempt has a span to link to, even if this one is lost with its node.
