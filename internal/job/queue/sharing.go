@@ -9,17 +9,17 @@ import (
 )
 
 // This file lets starts share messages. A start goes at once if no other is under way. Those that come meanwhile gather in
-// one message, which goes when an answer arrives, or when it is full. So no timer is needed.
+// one message, which goes when an answer arrives or is overdue, or when the message is full.
 
 // overdueAfter is how long a request without an answer makes new starts wait for it. It may be lost.
 const overdueAfter = 100 * time.Millisecond
 
 // A sharing is the state of the starts of one [Client].
 type sharing struct {
-	mu       sync.Mutex // Guards what follows, and the field waiting of each message.
-	underWay int        // Requests with starts.
-	sentAt   time.Time  // When the last one was sent.
-	open     *sharedMessage
+	mu     sync.Mutex // Guards what follows, and the field waiting of each message.
+	latest int        // The number of the last request with starts. Only that one makes others wait.
+	sentAt time.Time  // When it was sent, or zero if it has ended.
+	open   *sharedMessage
 }
 
 // A sharedMessage has the starts of several callers. It belongs to all of them: the last that gives up ends its request.
@@ -27,7 +27,8 @@ type sharedMessage struct {
 	adds    Adds
 	size    int
 	callers []context.Context
-	waiting int // How many callers have not given up.
+	waiting int         // How many callers have not given up.
+	overdue *time.Timer // Sends the message if no answer does. No caller can, since each may give up.
 
 	ctx     context.Context // That of the request.
 	cancel  context.CancelFunc
@@ -56,11 +57,11 @@ func (c *Client) tryShared(ctx context.Context, add *Add) (Answer, error) {
 	if !c.knowsAdds() {
 		return c.Try(ctx, add)
 	}
-	m, i := c.join(ctx, add)
-	if m == nil {
-		defer c.sendNext()
+	if request, ok := c.sharing.goesAlone(); ok {
+		defer c.sendNext(request)
 		return c.Try(ctx, add)
 	}
+	m, i := c.join(ctx, add)
 	lag.Allow(ctx, m.slack)
 	select {
 	case <-m.done:
@@ -74,13 +75,9 @@ func (c *Client) tryShared(ctx context.Context, add *Add) (Answer, error) {
 	return m.added[i].answerTo(add)
 }
 
-// join puts add into a message, and returns its position there. If the message is nil, the caller must send add itself,
-// and then call sendNext.
+// join puts add into a message, and returns its position there.
 func (c *Client) join(ctx context.Context, add *Add) (_ *sharedMessage, position int) {
 	s := &c.sharing
-	if s.goesAlone() {
-		return nil, 0
-	}
 	data := Marshal(add)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +85,7 @@ func (c *Client) join(ctx context.Context, add *Add) (_ *sharedMessage, position
 		c.sendOpen()
 	}
 	if s.open == nil {
-		s.open = newSharedMessage()
+		c.openMessage()
 	}
 	m := s.open
 	m.adds.All, m.callers = append(m.adds.All, data), append(m.callers, ctx)
@@ -100,18 +97,37 @@ func (c *Client) join(ctx context.Context, add *Add) (_ *sharedMessage, position
 	return m, len(m.callers) - 1
 }
 
-// isFree reports whether no request is worth waiting for. s.mu is held.
-func (s *sharing) isFree() bool { return s.underWay == 0 || time.Since(s.sentAt) >= overdueAfter }
+// openMessage gives c a new open message. c.sharing.mu is held.
+func (c *Client) openMessage() {
+	s, m := &c.sharing, newSharedMessage()
+	s.open = m
+	m.overdue = time.AfterFunc(overdueAfter, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.open == m {
+			c.sendOpen()
+		}
+	})
+}
 
-// goesAlone reports whether a new start has nothing to wait for and no company. It then counts as under way.
-func (s *sharing) goesAlone() bool {
+// isFree reports whether no request is worth waiting for. s.mu is held.
+func (s *sharing) isFree() bool { return s.sentAt.IsZero() || time.Since(s.sentAt) >= overdueAfter }
+
+// noteRequest returns the number of a request that begins now. s.mu is held.
+func (s *sharing) noteRequest() int {
+	s.latest, s.sentAt = s.latest+1, time.Now()
+	return s.latest
+}
+
+// goesAlone reports whether a new start has nothing to wait for and no company. The caller must then send it, and pass
+// request to sendNext.
+func (s *sharing) goesAlone() (request int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open != nil || !s.isFree() {
-		return false
+		return 0, false
 	}
-	s.underWay, s.sentAt = s.underWay+1, time.Now()
-	return true
+	return s.noteRequest(), true
 }
 
 // sendOpen begins the request of the open message. c.sharing.mu is held.
@@ -119,21 +135,24 @@ func (c *Client) sendOpen() {
 	s := &c.sharing
 	m := s.open
 	s.open = nil
-	s.underWay, s.sentAt = s.underWay+1, time.Now()
+	m.overdue.Stop()
+	request := s.noteRequest()
 	m.sending.Go(func() {
 		defer m.cancel()
 		m.added, m.err = c.tryAdds(m.ctx, &m.adds)
-		c.sendNext()
+		c.sendNext(request)
 		close(m.done)
 	})
 }
 
 // sendNext notes the end of a request, and sends the starts that have gathered meanwhile.
-func (c *Client) sendNext() {
+func (c *Client) sendNext(request int) {
 	s := &c.sharing
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.underWay--
+	if request == s.latest {
+		s.sentAt = time.Time{}
+	}
 	if s.open != nil {
 		c.sendOpen()
 	}
@@ -147,6 +166,7 @@ func (c *Client) leave(m *sharedMessage) {
 	isLast := m.waiting == 0
 	if isLast && s.open == m {
 		s.open = nil
+		m.overdue.Stop()
 	}
 	s.mu.Unlock()
 	if isLast {

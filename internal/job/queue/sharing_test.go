@@ -14,7 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// A slowQueue is a bus whose dispatcher takes a millisecond for each request. It refuses starts with the label "bad".
+// A slowQueue is a bus whose dispatcher takes a millisecond for each request. It refuses starts with the label "bad",
+// and loses a lone one with the label "lost".
 type slowQueue struct {
 	journal.Bus
 	level, maxPayload int
@@ -30,6 +31,10 @@ func (q *slowQueue) Request(ctx context.Context, _ string, data []byte) ([]byte,
 	r, _, err := queue.DecodeRequest(data)
 	if err != nil || ctx.Err() != nil || len(data) > q.maxPayload {
 		return nil, errors.New("no answer")
+	}
+	if add, ok := r.(*queue.Add); ok && add.Record.Run.Label == "lost" {
+		<-ctx.Done()
+		return nil, ctx.Err()
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -128,6 +133,30 @@ func TestStarts_thatShareAMessageFailAlone(t *testing.T) {
 		}
 		if err := errors.Join(lone(), good()); err != nil || !slices.Equal(q.counts, []int{1, 3}) {
 			t.Errorf("the others get %v, in messages with %v starts", err, q.counts)
+		}
+	})
+}
+
+func TestStarts_doNotWaitForALostRequest(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := clientOf(t, &slowQueue{level: queue.Level, maxPayload: 1 << 20})
+		ctx, stop := context.WithTimeout(t.Context(), queue.AnswerTimeout/2)
+		defer stop()
+		first, leave := context.WithCancel(ctx)
+		lost, opener, next := startOn(ctx, c, "lost"), startOn(first, c, ""), startOn(ctx, c, "")
+		leave()
+		if err := next(); err != nil {
+			t.Errorf("the start behind the lost one gets %v", err)
+		}
+		for i := range 100 { // They would run out of time if each waited.
+			if err := startOn(ctx, c, "")(); err != nil {
+				t.Errorf("start %d of a loop gets %v", i, err)
+				break
+			}
+		}
+		if lost() == nil || opener() == nil {
+			t.Error("a start without an answer has succeeded")
 		}
 	})
 }
