@@ -2,6 +2,8 @@ package queue
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -18,7 +20,7 @@ const (
 	MaxAdds = 256
 	// maxAddsBytes keeps one message from filling a round of the dispatcher, or a slow link.
 	maxAddsBytes = 256 << 10
-	// addedBytes is the room for what the dispatcher adds to a start in its answer. A longer answer is lost.
+	// addedBytes is the room for what the dispatcher adds to a start in its answer. What does not fit must be sent again.
 	addedBytes = 512
 	// addsLevel is the lowest [Level] that knows [Adds].
 	addsLevel = 5
@@ -41,7 +43,12 @@ type Added struct {
 	Refusal Refusal        `cbor:"3,keyasint,omitempty"`
 	Why     string         `cbor:"4,keyasint,omitempty"`
 	Holder  *journal.Claim `cbor:"5,keyasint,omitempty"`
+	// IsLeftOut says that the message had no room for this answer. The start was handled, and a repeat tells how.
+	IsLeftOut bool `cbor:"6,keyasint,omitempty"`
 }
+
+// errLeftOut is the error for [Added.IsLeftOut].
+var errLeftOut = fmt.Errorf("%w: their answer was too long", ErrUnanswered)
 
 // Queued returns the run of a as the answer to a start has it, unless the dispatcher has added something. Both ends rely
 // on it, so it must not change.
@@ -56,6 +63,9 @@ func (a *Add) Queued() journal.Run {
 
 // answerTo returns what the dispatcher would have answered to add alone.
 func (a *Added) answerTo(add *Add) (Answer, error) {
+	if a.IsLeftOut {
+		return Answer{}, errLeftOut
+	}
 	answer := Answer{Run: a.Run, Refusal: a.Refusal, Why: a.Why, Holder: a.Holder}
 	if a.Refusal != 0 {
 		return answer, &RefusedError{a.Refusal, a.Why}
@@ -88,9 +98,22 @@ func (c *Client) tryAdds(ctx context.Context, r *Adds) ([]Added, error) {
 }
 
 // TryInOrder sends one message with as many of adds as fit, and returns the runs of the first ones. It ends before the
-// first that has no run, for which [Client.Ask] tells why. After [ErrUnanswered], any of the runs may exist. After other
-// errors, nothing has changed. An earlier dispatcher gets nothing.
-func (c *Client) TryInOrder(ctx context.Context, adds []*Add) ([]*journal.Run, error) {
+// first that has no run, for which [Client.Ask] tells why. If the answer has no room for a run, the starts from there on
+// are sent again. isUnsure says that the runs of the other starts may exist, too. An earlier dispatcher gets nothing.
+func (c *Client) TryInOrder(ctx context.Context, adds []*Add) (runs []*journal.Run, isUnsure bool, err error) {
+	runs, err = c.sendInOrder(ctx, adds)
+	isUnsure = errors.Is(err, ErrUnanswered)
+	for more := runs; errors.Is(err, errLeftOut); runs = append(runs, more...) {
+		if len(more) == 0 { // That run fits only into an answer of its own.
+			return runs, true, nil
+		}
+		more, err = c.sendInOrder(ctx, adds[len(runs):])
+	}
+	return runs, isUnsure, err
+}
+
+// sendInOrder is [Client.TryInOrder] for one message.
+func (c *Client) sendInOrder(ctx context.Context, adds []*Add) ([]*journal.Run, error) {
 	finding, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
 	if err := c.Find(finding); err != nil || !c.knowsAdds() {
@@ -107,6 +130,9 @@ func (c *Client) TryInOrder(ctx context.Context, adds []*Add) ([]*journal.Run, e
 	added, err := c.tryAdds(ctx, r)
 	runs := make([]*journal.Run, 0, len(added))
 	for i := range added {
+		if added[i].IsLeftOut {
+			return runs, errLeftOut
+		}
 		a, _ := added[i].answerTo(adds[i]) // A refusal has no run.
 		if a.Run == nil {
 			break

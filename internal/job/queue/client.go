@@ -126,6 +126,7 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
 	add, isStart := r.(*Add)
+	mayShare := isStart
 	for isSent := false; ; isSent = true {
 		err := c.Find(limited)
 		switch {
@@ -135,8 +136,9 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 			return Answer{}, cmp.Or(context.Cause(ctx), err)
 		}
 		var a Answer
-		if isStart {
+		if mayShare {
 			a, err = c.tryShared(limited, add)
+			mayShare = !errors.Is(err, errLeftOut)
 		} else {
 			a, err = c.Try(limited, r)
 		}

@@ -38,11 +38,11 @@ func (s Starter) QueueInOrder(ctx context.Context, all []Addition) (queued Queue
 	if len(adds) == 0 {
 		return queued
 	}
-	_ = RepeatStart(ctx, findPause, func() (_ TryResult, err error) { // The start that follows alone reports the failure.
-		queued.Runs, err = q.TryInOrder(ctx, adds)
+	_ = RepeatStart(ctx, findPause, func() (TryResult, error) { // The start that follows alone reports the failure.
+		runs, isUnsure, err := q.TryInOrder(ctx, adds)
+		queued = Queued{runs, isUnsure || queued.IsUnsure}
 		switch {
 		case errors.Is(err, queue.ErrUnanswered):
-			queued.IsUnsure = true
 			return TryUnconfirmed, err
 		case errors.Is(err, queue.ErrNoDispatcher):
 			return TryRefused, err

@@ -136,3 +136,19 @@ func TestRights_ignoreKeysThatOnlyAnotherReleaseKnows(t *testing.T) {
 		t.Error("the ping of another release is refused")
 	}
 }
+
+func TestRights_M1_letAMachineStartSeveralRuns(t *testing.T) {
+	t.Parallel()
+	adds := &queue.Adds{All: []queue.EncodedAdd{queue.Marshal(new(queue.Add)), queue.Marshal("no start")}}
+	if !rules()["queue"].allows(queue.EncodeRequest(adds, time.Now())) {
+		t.Error("several starts are refused, although the dispatcher refuses only the one that it cannot read")
+	}
+	var message map[int]any
+	if err := queue.Unmarshal(queue.EncodeRequest(adds, time.Now()), &message); err != nil {
+		t.Fatal(err)
+	}
+	message[6] = queue.Cancel{Owner: "alice"}
+	if rules()["queue"].allows(queue.Marshal(message)) {
+		t.Error("the starts cover the cancel of an owner in their message")
+	}
+}
