@@ -98,6 +98,7 @@ func (g *Gateway) queueFor(ctx context.Context, r *api.NewRun) *answer {
 	if err != nil {
 		return refusal(err)
 	}
+	s.ignoresReplay = true
 	a := s.once(request, s.queue)
 	if a.run != nil {
 		s.finish(a)

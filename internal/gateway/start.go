@@ -28,6 +28,8 @@ type start struct {
 	in      *runInput
 	work    job.Work
 	lineage journal.Lineage // of the job that has sent the request
+	// ignoresReplay says that the client is not told whether an earlier request has started its run.
+	ignoresReplay bool
 }
 
 // beginStart admits the request of ctx from the address client. The caller must close its job.
@@ -90,6 +92,9 @@ func (s *start) isIDOfOther(ctx context.Context) bool {
 // leavesKeyToQueue reports whether the dispatcher can tell a repeat in the commit of the start, so that no search is needed.
 // A large argument would be uploaded first, and what this gateway has kept of a run is out of date.
 func (s *start) leavesKeyToQueue(key ownedKey) bool {
+	if s.in.mode.Run != (identity.UUID{}) && !s.ignoresReplay {
+		return false // The dispatcher's answer shows a repeat only by the other id of its run.
+	}
 	isQueued := s.in.mode.Queue && !s.work.BypassesQueue(s.in.Name)
 	return isQueued && s.work.Size() <= queue.MaxInline/2 && !s.g.keys.Has(key)
 }
@@ -155,7 +160,7 @@ func (s *start) queue() (a *answer, isFinal bool) {
 	id, j := cmp.Or(s.in.mode.Run, identity.New()), s.j
 	ctx, stop := s.outlastClient(id)
 	defer stop()
-	mayMove := api.SenderOf(ctx).Owner == "" // The client of a gateway in its own process has no other.
+	mayMove := api.SenderOf(ctx).Owner == ""                                // The client of a gateway in its own process has no other.
 	if mayMove && s.in.mode.Run == id && !s.work.BypassesQueue(s.in.Name) { // With its id, it can repeat the start at another server.
 		watched, unwatch := untilTrouble(ctx)
 		defer unwatch()

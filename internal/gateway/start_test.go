@@ -203,3 +203,17 @@ func TestRuns_aFullQueueHasItsOwnType(t *testing.T) {
 	}
 	b.finish("return")
 }
+
+func TestRuns_aRepeatWithAKeyAndAnIDIsReplayedAtAnotherGateway(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Insecure: true})
+	other := &world{T: t, near: w.node(cluster.Config{Name: "other", Join: w.join})}
+	other.serve(Config{Insecure: true})
+	headers := []string{queued, "Idempotency-Key: k", "X-Tandem-Run: " + identity.New().String()}
+	for i, through := range []*world{w, other} {
+		resp, body := through.do("POST", "/v1/actors/math/double", "21", headers...)
+		if isReplayed := resp.Header.Get(headerReplayed) == "true"; resp.StatusCode != http.StatusAccepted || isReplayed != (i > 0) {
+			t.Errorf("request %d gets %v, %s", i, resp.Header, body)
+		}
+	}
+}
