@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -117,6 +118,27 @@ func TestQueueAll_isCanceledAfterItsCallerHasLeft(t *testing.T) {
 			if err != nil || run.State != journal.RunCanceled {
 				s.Errorf("run %d is %q, %v, want it canceled", i, run.State, err)
 			}
+		}
+	})
+}
+
+func TestQueueAll_passesOnACancelUnderOneDeadline(t *testing.T) {
+	inShop(t, func(s *shop) {
+		all := make([]*journal.Run, queue.MaxAdds)
+		for i := range all {
+			all[i] = &journal.Run{ID: identity.New(), State: journal.RunQueued, Stored: true}
+		}
+		s.Partition(s.front)
+		defer s.Heal()
+		failed := make(chan error, len(all))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() {
+			runs.Client{Node: s.front}.CancelAllStarted(s.Context(), all, new(cluster.Canceled), func(_ *journal.Run, err error) { failed <- err })
+		})
+		time.Sleep(time.Minute)
+		if len(failed) != len(all) {
+			s.Errorf("%d of %d cancels have given up", len(failed), len(all))
 		}
 	})
 }

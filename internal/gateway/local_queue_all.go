@@ -7,6 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // QueueAll queues the first of all as [runs.Starter.QueueInOrder] does. The caller passes the next one to [Local.Queue]. all is
@@ -52,13 +53,13 @@ func (g *Gateway) queueAllFor(ctx context.Context, all []api.NewRun) (queued run
 	defer stop()
 	queued = s.starter().QueueInOrder(queuing, additions)
 	s.j.Close()
-	cause := context.Cause(s.j.Context())
-	// Pass on a cancel that has crossed the start. The last run is first, or it would get the worker that an earlier one frees.
-	for i, run := range slices.Backward(queued.Runs) {
-		if isOwn := run.ID == all[i].ID || all[i].Spec.Unique == ""; isOwn {
-			api.CancelStarted(s.j.Context(), s.node, *run, cause, g.cfg.Logger)
+	own := make([]*journal.Run, 0, len(queued.Runs))
+	for i, run := range queued.Runs {
+		if run.ID == all[i].ID || all[i].Spec.Unique == "" {
+			own = append(own, run)
 		}
 	}
+	api.CancelAllStarted(s.j.Context(), s.node, own, context.Cause(s.j.Context()), s.g.cfg.Logger) // A cancel may have crossed the start.
 	return queued
 }
 

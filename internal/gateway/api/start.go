@@ -187,14 +187,22 @@ func parseID(name, text string) (id identity.UUID, err error) {
 	return id, nil
 }
 
-// CancelStarted cancels a run that a request has just started. It logs a failure, because the client cannot be told. It
-// logs that.
+// CancelStarted cancels a run that a request has just started. It logs a failure, because the client cannot be told.
 func CancelStarted(ctx context.Context, n *cluster.Node, run journal.Run, cause error, log *slog.Logger) journal.Run {
 	run, err := runs.Client{Node: n}.CancelStarted(ctx, run, cause)
 	if err != nil {
-		// Log: A client canceled its request just as that started a run, and the run's node did not answer. Cancel the
-		// run by its id.
-		log.Warn("run not canceled", slog.String("run", run.ID.String()), slog.String("error", err.Error()))
+		logNotCanceled(log, &run, err)
 	}
 	return run
+}
+
+// CancelAllStarted is [CancelStarted] for the runs of one request.
+func CancelAllStarted(ctx context.Context, n *cluster.Node, all []*journal.Run, cause error, log *slog.Logger) {
+	runs.Client{Node: n}.CancelAllStarted(ctx, all, cause, func(run *journal.Run, err error) { logNotCanceled(log, run, err) })
+}
+
+func logNotCanceled(log *slog.Logger, run *journal.Run, err error) {
+	// Log: A client canceled its request just as that started a run, and the run's node did not answer. Cancel the
+	// run by its id.
+	log.Warn("run not canceled", slog.String("run", run.ID.String()), slog.String("error", err.Error()))
 }

@@ -3,7 +3,10 @@ package runs
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -50,13 +53,53 @@ const racedCancelTimeout = 30 * time.Second
 // somebody canceled that job, run is canceled in the same name, and its final state is returned. Any other cause leaves
 // the run alone, including the shutdown of the gateway or command, which a run is meant to outlive.
 func (c Client) CancelStarted(ctx context.Context, run journal.Run, cause error) (journal.Run, error) {
-	why, ok := errors.AsType[*cluster.Canceled](cause)
-	if !ok || errors.As(cause, new(job.StoppingError)) {
+	why := racedCancel(cause)
+	if why == nil {
 		return run, nil
 	}
 	// ctx is already done, so the cancel gets its own timeout.
-	ctx, stop := context.WithTimeout(c.Node.As(context.WithoutCancel(ctx), why.Canceller.Name, identity.New()), racedCancelTimeout)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), racedCancelTimeout)
 	defer stop()
+	return c.passOn(ctx, run, why)
+}
+
+// CancelAllStarted is [Client.CancelStarted] for several runs, which share its timeout. It begins with the last, which
+// would otherwise get the worker that an earlier one frees. It calls failed, perhaps concurrently, for each that fails.
+func (c Client) CancelAllStarted(ctx context.Context, all []*journal.Run, cause error, failed func(*journal.Run, error)) {
+	why := racedCancel(cause)
+	if why == nil {
+		return
+	}
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), racedCancelTimeout)
+	defer stop()
+	var cancels errgroup.Group
+	cancels.SetLimit(maxRacedCancels)
+	for _, run := range slices.Backward(all) {
+		cancels.Go(func() error {
+			if _, err := c.passOn(ctx, *run, why); err != nil {
+				failed(run, err)
+			}
+			return nil
+		})
+	}
+	_ = cancels.Wait() // None returns an error.
+}
+
+// maxRacedCancels is how many runs [Client.CancelAllStarted] cancels at a time.
+const maxRacedCancels = 64
+
+// racedCancel returns the cancel that cause stands for, or nil if a run outlives cause.
+func racedCancel(cause error) *cluster.Canceled {
+	why, ok := errors.AsType[*cluster.Canceled](cause)
+	if !ok || errors.As(cause, new(job.StoppingError)) {
+		return nil
+	}
+	return why
+}
+
+// passOn cancels run as why says, and returns its final state.
+func (c Client) passOn(ctx context.Context, run journal.Run, why *cluster.Canceled) (journal.Run, error) {
+	ctx = c.Node.As(ctx, why.Canceller.Name, identity.New())
 	ended, err := c.CancelAs(ctx, run, Cancellation{ID: run.ID, Reason: why.Reason(), Kill: why.Kill, Wave: why.Wave, Span: why.Span})
 	if err != nil {
 		return run, err
