@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 )
@@ -23,7 +24,8 @@ func ExampleFunc_QueueAll() {
 		runs[i] = cluster.NewRun[string]{Arg: text, Options: cluster.RunOptions{AtLeastOnce: true}}
 	}
 	queued, err := Count.QueueAll(ctx, counter, runs)
-	if errors.Is(err, cluster.ErrUnreachable) {
+	for errors.Is(err, cluster.ErrUnreachable) && ctx.Err() == nil {
+		time.Sleep(time.Second)
 		queued, err = Count.QueueAll(ctx, counter, runs) // The same slice, so no run is queued twice.
 	}
 	if failed, ok := errors.AsType[*cluster.QueueAllError](err); ok {

@@ -15,7 +15,8 @@ type NewRun[Arg any] struct {
 	Arg     Arg
 	Options RunOptions
 
-	_ [0]func()
+	_    [0]func()
+	sent []sentRun // What failed calls have left for their repeats. Copies of the NewRun share it, so it is only replaced.
 }
 
 // QueueAll does what [Func.Queue] would do for each of runs in turn, and so keeps their order. A node sends hundreds in
@@ -25,15 +26,20 @@ type NewRun[Arg any] struct {
 // stay queued. A mistake in one run, such as [ErrMisuse], refuses only that run. After any other failure, such as a full
 // queue or an outage, QueueAll sends no further runs.
 //
-// Before it returns an error, QueueAll sets Options.ID in each of runs that exists or may exist. So to repeat the call, pass
-// the same slice again, which queues no run twice. If another process may repeat it, as the retry of a job does, give each run
-// an ID or an IdempotencyKey yourself. A run for which Unique has found another is queued by a repeat if that has ended.
+// A call that fails notes in runs which of them exist or may exist. So to repeat it, pass the same slice again, which queues
+// no run twice. A run that you have changed is a new one, and so is each run for another endpoint, name or owner. A call that
+// succeeds removes its notes, so the slice then queues new runs. If another process may repeat the call, as the retry of a
+// job does, give each run an ID or an IdempotencyKey.
 func (f Func[Arg, Ret]) QueueAll(ctx context.Context, p *Portal, runs []NewRun[Arg]) ([]*Run[Ret], error) {
 	b := bulk{common: requestFor[Arg](ctx, p, string(f), runapi.Queue), states: make([]bulkState, len(runs))}
 	b.at = func(i int) (arg any, o *RunOptions) { return &runs[i].Arg, &runs[i].Options }
+	for i := range runs {
+		b.recall(i, runs[i].sent)
+	}
 	err := b.queueAll(ctx)
 	handles := make([]*Run[Ret], len(runs))
 	for i := range b.states {
+		b.note(i, &runs[i].sent)
 		if id := b.states[i].run; id != (identity.UUID{}) {
 			handles[i] = handleOf[Ret](b.common, id)
 		}
@@ -79,6 +85,8 @@ type bulkState struct {
 	run    identity.UUID // The run that stands for it, or zero if it is not known to be queued.
 }
 
+func (s *bulkState) isQueued() bool { return s.run != identity.UUID{} }
+
 func (b *bulk) queueAll(ctx context.Context) error {
 	b.most = runapi.MaxNewRuns
 	// Any other backend would take only the first run of each request.
@@ -86,6 +94,10 @@ func (b *bulk) queueAll(ctx context.Context) error {
 		b.most = 1
 	}
 	for next := 0; next < len(b.states); {
+		if b.states[next].isQueued() {
+			next++
+			continue
+		}
 		queued, isWhole := b.queueTogether(ctx, next)
 		next += queued
 		if isWhole {
@@ -100,11 +112,6 @@ func (b *bulk) queueAll(ctx context.Context) error {
 	}
 	if b.errs == nil {
 		return nil
-	}
-	for i, s := range b.states {
-		if _, o := b.at(i); o.ID == "" {
-			o.ID = idText(s.sentAs)
-		}
 	}
 	return &QueueAllError{b.errs}
 }
@@ -132,7 +139,7 @@ func (b *bulk) gather(first int) runapi.Request {
 	end := min(first+b.most, len(b.states))
 	size, hasOldID := 0, false
 	all.NewRuns = make([]runapi.NewRun, 0, end-first)
-	for i := first; i < end; i++ {
+	for i := first; i < end && !b.states[i].isQueued(); i++ {
 		r := b.requestAt(i)
 		run := runapi.NewRun{ID: r.Run, Arg: r.Arg, Command: r.Command, Options: r.Options}
 		size += run.Size()
@@ -182,23 +189,28 @@ func (b *bulk) queueTogether(ctx context.Context, first int) (queued int, isWhol
 	return queued, isWhole
 }
 
-// queueAlone queues the run i as [Func.Queue] does, and notes the outcome.
+// queueAlone queues the run i as [Func.Queue] does, and notes the outcome. It returns the error of this try.
 func (b *bulk) queueAlone(ctx context.Context, i int) error {
 	r, s := b.requestAt(i), &b.states[i]
 	a, err := r.send(ctx)
-	switch {
-	case err == nil:
+	if err == nil {
 		s.sentAs, s.run = r.Run, a.Run
 		return nil
-	case errors.As(err, new(*UnconfirmedError)):
-		s.sentAs = r.Run
-	case s.sentAs != identity.UUID{} && !isFaultOfRun(err):
-		err = unconfirmedInBulk(s.sentAs, err)
 	}
 	if b.errs == nil {
 		b.errs = make([]error, len(b.states))
 	}
 	b.errs[i] = err
+	switch {
+	case errors.As(err, new(*UnconfirmedError)):
+		s.sentAs = r.Run
+	case s.sentAs == identity.UUID{}:
+	case isFaultOfRun(err): // This refusal is no proof that the earlier request was refused, too.
+		text := fmt.Sprintf("the run %v may exist, since the servers have not confirmed it, and its repeat is refused", s.sentAs)
+		b.errs[i] = &UnconfirmedError{ID: s.sentAs.String(), Err: fmt.Errorf("%s: %w", text, err)}
+	default:
+		b.errs[i] = unconfirmedInBulk(s.sentAs, err)
+	}
 	return err
 }
 
@@ -209,9 +221,11 @@ func (b *bulk) giveUp(first int, cause error) {
 	}
 	notSent := &bulkError{fmt.Sprintf("the run was not queued, because the one at index %d has failed", first-1), cause}
 	for i := first; i < len(b.states); i++ {
-		b.errs[i] = notSent
-		if id := b.states[i].sentAs; id != (identity.UUID{}) {
-			b.errs[i] = unconfirmedInBulk(id, cause)
+		switch s := &b.states[i]; {
+		case s.sentAs == identity.UUID{}:
+			b.errs[i] = notSent
+		case !s.isQueued():
+			b.errs[i] = unconfirmedInBulk(s.sentAs, cause)
 		}
 	}
 }

@@ -86,9 +86,7 @@ func TestQueueAll_keepsTheOrderWhicheverWayARunGoes(t *testing.T) {
 				t.Errorf("the handle %d has the result %d, %v", i, got, err)
 			}
 		}
-		if runs[0].Options.ID != "" {
-			t.Error("a call that has succeeded has changed its runs, so that they cannot be used again")
-		}
+		b.expect(t, must.Get(noteNumber.QueueAll(t.Context(), b.portal, runs[:2])), append(numbers, 0, 1)) // These are new runs.
 	})
 }
 
@@ -148,9 +146,8 @@ func TestQueueAll_isRepeatedAfterAnOutageWithoutQueuingARunTwice(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 		for i, err := range all.Errs {
-			unconfirmed, mayExist := errors.AsType[*cluster.UnconfirmedError](err)
-			if err == nil || mayExist != (i < 256) || mayExist && unconfirmed.ID != runs[i].Options.ID {
-				t.Fatalf("run %d with the id %q: got %v", i, runs[i].Options.ID, err)
+			if err == nil || errors.As(err, new(*cluster.UnconfirmedError)) != (i < 256) {
+				t.Fatalf("run %d: got %v", i, err)
 			}
 		}
 		b.Heal()
