@@ -201,14 +201,13 @@ func (b *bulk) queueAlone(ctx context.Context, i int) error {
 		b.errs = make([]error, len(b.states))
 	}
 	b.errs[i] = err
-	switch {
+	switch mayExist := s.sentAs != (identity.UUID{}); {
 	case errors.As(err, new(*UnconfirmedError)):
 		s.sentAs = r.Run
-	case s.sentAs == identity.UUID{}:
-	case isFaultOfRun(err): // This refusal is no proof that the earlier request was refused, too.
+	case mayExist && isFaultOfRun(err): // This refusal is no proof that the earlier request was refused, too.
 		text := fmt.Sprintf("the run %v may exist, since the servers have not confirmed it, and its repeat is refused", s.sentAs)
 		b.errs[i] = &UnconfirmedError{ID: s.sentAs.String(), Err: fmt.Errorf("%s: %w", text, err)}
-	default:
+	case mayExist:
 		b.errs[i] = unconfirmedInBulk(s.sentAs, err)
 	}
 	return err

@@ -144,7 +144,9 @@ func TestStarts_doNotWaitForALostRequest(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), queue.AnswerTimeout/2)
 		defer stop()
 		first, leave := context.WithCancel(ctx)
-		lost, opener, next := startOn(ctx, c, "lost"), startOn(first, c, ""), startOn(ctx, c, "")
+		lost := startOn(ctx, c, "lost")
+		opener := startOn(first, c, "")
+		next := startOn(ctx, c, "")
 		leave()
 		if err := next(); err != nil {
 			t.Errorf("the start behind the lost one gets %v", err)
