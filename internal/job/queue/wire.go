@@ -73,16 +73,7 @@ func (r FindResult) putInto(w *wireRequest)       { w.FindResult = r.Run }
 
 // appendRequests appends a request for each field of w that is set.
 func (w *wireRequest) appendRequests(all []Request) []Request {
-	if w.Add != nil {
-		all = append(all, w.Add)
-	}
-	// Release 0.5.0 may send an Add under this second key.
-	if w.Start != nil {
-		all = append(all, w.Start)
-	}
-	if w.Adds != nil {
-		all = append(all, w.Adds)
-	}
+	all = w.appendStarts(all)
 	if w.Upload != nil {
 		all = append(all, w.Upload)
 	}
@@ -144,6 +135,21 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	all = w.appendResultRequests(all)
 	if w.Newer != nil {
 		all = w.Newer.appendRequests(all)
+	}
+	return all
+}
+
+// appendStarts appends the requests of w that queue runs.
+func (w *wireRequest) appendStarts(all []Request) []Request {
+	if w.Add != nil {
+		all = append(all, w.Add)
+	}
+	// Release 0.5.0 may send an Add under this second key.
+	if w.Start != nil {
+		all = append(all, w.Start)
+	}
+	if w.Adds != nil {
+		all = append(all, w.Adds)
 	}
 	return all
 }
