@@ -145,6 +145,9 @@ func (s *start) read(ctx context.Context, r *api.NewRun, b *body) (queue.Request
 
 // onlyTrace returns a context with the trace and the baggage of ctx, but not its other values, which may be an endpoint's.
 func onlyTrace(ctx context.Context) context.Context {
-	traced := trace.ContextWithRemoteSpanContext(context.Background(), trace.SpanContextFromContext(ctx))
+	traced := context.Background()
+	if span := trace.SpanContextFromContext(ctx); span.IsValid() {
+		traced = trace.ContextWithRemoteSpanContext(traced, span)
+	}
 	return telemetry.ExtractBaggage(traced, telemetry.InjectBaggage(ctx))
 }

@@ -97,7 +97,11 @@ func (g *Guard) checkDelegate(r *http.Request) (*http.Request, *Problem) {
 
 // Admit returns ctx as Delegates admit it, for a caller in this process that needs no HTTP. whom is as [HeaderFor].
 func (g *Guard) Admit(ctx context.Context, whom string) (context.Context, *Problem) {
-	r, refusal := g.checkDelegate((&http.Request{Header: http.Header{HeaderFor: {whom}}}).WithContext(ctx))
+	var header http.Header
+	if whom != "" {
+		header = http.Header{HeaderFor: {whom}}
+	}
+	r, refusal := g.checkDelegate((&http.Request{Header: header}).WithContext(ctx))
 	if refusal != nil {
 		return nil, refusal
 	}
