@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
@@ -77,6 +78,8 @@ type bulk struct {
 	errs   []error // Nil until a run has failed.
 	// most is how many runs the next request may have. It shrinks while requests are cut short, since the rest of each is sent in vain.
 	most int
+	// wasLate says that the servers have not answered the last request with several runs in time.
+	wasLate bool
 }
 
 // A bulkState is what is known of one run.
@@ -159,6 +162,7 @@ func (b *bulk) gather(first int) runapi.Request {
 // queueTogether makes one try to queue several runs from first on, and returns how many of them are queued. Unless isWhole is
 // true, a further run is left, which must go alone.
 func (b *bulk) queueTogether(ctx context.Context, first int) (queued int, isWhole bool) {
+	b.wasLate = false
 	if b.most == 1 || ctx.Err() != nil {
 		return 0, false
 	}
@@ -166,7 +170,9 @@ func (b *bulk) queueTogether(ctx context.Context, first int) (queued int, isWhol
 	if len(r.NewRuns) < 2 {
 		return 0, false
 	}
+	tried := time.Now()
 	a := b.common.portal.backend().Try(ctx, r)
+	b.wasLate = a.Failure != nil && ctx.Err() != nil && !runapi.IsCutShort(ctx, tried)
 	isUnsure := a.IsUnsure || a.Failure != nil && a.Failure.MayHaveActed
 	queued = min(len(a.Queued), len(r.NewRuns))
 	for i := range r.NewRuns {
@@ -196,6 +202,9 @@ func (b *bulk) queueAlone(ctx context.Context, i int) error {
 	if err == nil {
 		s.sentAs, s.run = r.Run, a.Run
 		return nil
+	}
+	if b.wasLate { // ctx has ended, so this try was not sent.
+		err = &bulkError{fmt.Sprintf("%v: no server has answered", err), errors.Join(err, ErrUnreachable)}
 	}
 	if b.errs == nil {
 		b.errs = make([]error, len(b.states))

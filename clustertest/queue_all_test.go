@@ -146,7 +146,7 @@ func TestQueueAll_isRepeatedAfterAnOutageWithoutQueuingARunTwice(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 		for i, err := range all.Errs {
-			if err == nil || errors.As(err, new(*cluster.UnconfirmedError)) != (i < 256) {
+			if !errors.Is(err, cluster.ErrUnreachable) || errors.As(err, new(*cluster.UnconfirmedError)) != (i < 256) {
 				t.Fatalf("run %d: got %v", i, err)
 			}
 		}

@@ -54,7 +54,7 @@ func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 		mayHaveActed = mayHaveActed || f.MayHaveActed || isInterrupted // A change goes on without its client.
 		a.Failure = new(*f)
 		a.Failure.MayHaveActed = mayHaveActed
-		if isInterrupted || f.IsTemporary && isCutShort(ctx, tried) {
+		if isInterrupted || f.IsTemporary && IsCutShort(ctx, tried) {
 			return a, outageError(ctx, &r, outage, mayHaveActed)
 		}
 		if !f.IsTemporary {
@@ -80,9 +80,9 @@ func Do(ctx context.Context, b Backend, r Request) (Answer, error) {
 // isStop reports whether f is a cancel or a deadline.
 func isStop(f *Failure) bool { return f.Kind == Canceled || f.Kind == Deadline }
 
-// isCutShort reports whether ctx has ended the try that began at tried before any server was late. The failure of such a
+// IsCutShort reports whether ctx has ended the try that began at tried before any server was late. The failure of such a
 // try says nothing about the servers. A cancel never does, because the request itself may have caused it.
-func isCutShort(ctx context.Context, tried time.Time) bool {
+func IsCutShort(ctx context.Context, tried time.Time) bool {
 	return errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && time.Since(tried) < lateAfter
 }
 
