@@ -112,11 +112,8 @@ func followFor[Ret any](ctx context.Context, p *Portal, endpoint string, do func
 	return ret, err
 }
 
-// current returns the actor that p leads to now, without starting one.
+// current returns the actor that p leads to now, without starting one. The caller has checked p.
 func (p *Portal) current(ctx context.Context, find finder[identity.ActorID]) (identity.ActorID, error) {
-	if err := p.check(); err != nil {
-		return identity.ActorID{}, err
-	}
 	if p.route == nil {
 		return p.id, nil
 	}
