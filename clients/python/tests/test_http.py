@@ -118,8 +118,9 @@ def serve():
             results.put(result)
 
         def accept(functions):
-            for function in functions:
-                threading.Thread(target=handle, args=[function, listener.accept()[0]], daemon=True).start()
+            with contextlib.suppress(OSError):  # A client that gives up can end the test before it is accepted.
+                for function in functions:
+                    threading.Thread(target=handle, args=[function, listener.accept()[0]], daemon=True).start()
 
         def start(*functions):
             threading.Thread(target=accept, args=[functions], daemon=True).start()
