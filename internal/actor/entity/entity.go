@@ -1,7 +1,6 @@
 package entity
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -317,7 +316,10 @@ func (e *entity) end(isEntered bool) error {
 	}
 	err := shutdown.Join(e.own.Close(), slow)
 	failure := e.failureIn(err)
-	trouble := cmp.Or(failure, e.mishap(cause))
+	trouble := e.mishap(cause)
+	if failure != nil {
+		trouble = failure
+	}
 	if e.hasStarted { // Before the name is given back, for which a drain waits.
 		e.logFailure(trouble)
 		e.actor.ReportEnd(failure)
