@@ -8,8 +8,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
-// This file lets starts share messages. A start goes at once if no other is under way. Those that come meanwhile gather in
-// one message, which goes when an answer arrives or is overdue, or when the message is full.
+// This file lets starts share messages. A start goes at once if few others are under way. Further ones gather in one
+// message, which goes when an answer arrives or is overdue, or when the message is full.
+
+// maxAlone is how many starts are under way before new ones gather. A start that gathers misses the dispatcher's next round.
+// For a few starts, the further commit costs more than their messages.
+const maxAlone = 16
 
 // overdueAfter is how long a request without an answer makes new starts wait for it. It may be lost.
 const overdueAfter = 100 * time.Millisecond
@@ -19,6 +23,7 @@ type sharing struct {
 	mu     sync.Mutex // Guards what follows, and the field waiting of each message.
 	latest int        // The number of the last request with starts. Only that one makes others wait.
 	sentAt time.Time  // When it was sent, or zero if it has ended.
+	starts int        // How many are in requests that have not ended.
 	open   *sharedMessage
 }
 
@@ -58,7 +63,7 @@ func (c *Client) tryShared(ctx context.Context, add *Add) (Answer, error) {
 		return c.Try(ctx, add)
 	}
 	if request, ok := c.sharing.goesAlone(); ok {
-		defer c.sendNext(request)
+		defer c.sendNext(request, 1)
 		return c.Try(ctx, add)
 	}
 	m, i := c.join(ctx, add)
@@ -111,10 +116,13 @@ func (c *Client) openMessage() {
 }
 
 // isFree reports whether no request is worth waiting for. s.mu is held.
-func (s *sharing) isFree() bool { return s.sentAt.IsZero() || time.Since(s.sentAt) >= overdueAfter }
+func (s *sharing) isFree() bool {
+	return s.starts < maxAlone || s.sentAt.IsZero() || time.Since(s.sentAt) >= overdueAfter
+}
 
-// noteRequest returns the number of a request that begins now. s.mu is held.
-func (s *sharing) noteRequest() int {
+// noteRequest returns the number of a request that begins now with so many starts. s.mu is held.
+func (s *sharing) noteRequest(starts int) int {
+	s.starts += starts
 	s.latest, s.sentAt = s.latest+1, time.Now()
 	return s.latest
 }
@@ -127,7 +135,7 @@ func (s *sharing) goesAlone() (request int, ok bool) {
 	if s.open != nil || !s.isFree() {
 		return 0, false
 	}
-	return s.noteRequest(), true
+	return s.noteRequest(1), true
 }
 
 // sendOpen begins the request of the open message. c.sharing.mu is held.
@@ -136,20 +144,21 @@ func (c *Client) sendOpen() {
 	m := s.open
 	s.open = nil
 	m.overdue.Stop()
-	request := s.noteRequest()
+	request := s.noteRequest(len(m.callers))
 	m.sending.Go(func() {
 		defer m.cancel()
 		m.added, m.err = c.tryAdds(m.ctx, &m.adds)
-		c.sendNext(request)
+		c.sendNext(request, len(m.callers))
 		close(m.done)
 	})
 }
 
 // sendNext notes the end of a request, and sends the starts that have gathered meanwhile.
-func (c *Client) sendNext(request int) {
+func (c *Client) sendNext(request, starts int) {
 	s := &c.sharing
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.starts -= starts
 	if request == s.latest {
 		s.sentAt = time.Time{}
 	}

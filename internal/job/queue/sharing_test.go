@@ -73,6 +73,23 @@ func startOn(ctx context.Context, c *queue.Client, label string) (result func() 
 	return func() error { return <-done }
 }
 
+// maxAlone is how many starts go before others gather.
+const maxAlone = 16
+
+// crowd begins so many starts that the next ones gather. The result has the errors of all.
+func crowd(ctx context.Context, c *queue.Client, label string) (result func() error) {
+	var results []func() error
+	for range maxAlone {
+		results = append(results, startOn(ctx, c, label))
+	}
+	return func() (err error) {
+		for _, result := range results {
+			err = errors.Join(err, result())
+		}
+		return err
+	}
+}
+
 func clientOf(t *testing.T, q *slowQueue) *queue.Client {
 	c := &queue.Client{Bus: q}
 	if err := c.Find(t.Context()); err != nil {
@@ -122,7 +139,7 @@ func TestStarts_thatShareAMessageFailAlone(t *testing.T) {
 		q := &slowQueue{level: queue.Level, maxPayload: 1 << 20}
 		c := clientOf(t, q)
 		ctx, cancel := context.WithCancel(t.Context())
-		lone, canceled := startOn(t.Context(), c, ""), startOn(ctx, c, "")
+		lone, canceled := crowd(t.Context(), c, ""), startOn(ctx, c, "")
 		bad, good := startOn(t.Context(), c, "bad"), startOn(t.Context(), c, "")
 		cancel()
 		if err := canceled(); !errors.Is(err, queue.ErrUnanswered) {
@@ -131,7 +148,7 @@ func TestStarts_thatShareAMessageFailAlone(t *testing.T) {
 		if err := bad(); !queue.IsRefused(err, queue.Invalid) {
 			t.Errorf("the bad start gets %v", err)
 		}
-		if err := errors.Join(lone(), good()); err != nil || !slices.Equal(q.counts, []int{1, 3}) {
+		if err := errors.Join(lone(), good()); err != nil || !slices.Equal(q.counts, append(slices.Repeat([]int{1}, maxAlone), 3)) {
 			t.Errorf("the others get %v, in messages with %v starts", err, q.counts)
 		}
 	})
@@ -144,7 +161,7 @@ func TestStarts_doNotWaitForALostRequest(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), queue.AnswerTimeout/2)
 		defer stop()
 		first, leave := context.WithCancel(ctx)
-		lost := startOn(ctx, c, "lost")
+		lost := crowd(ctx, c, "lost")
 		opener := startOn(first, c, "")
 		next := startOn(ctx, c, "")
 		leave()
