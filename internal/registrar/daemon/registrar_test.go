@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -45,10 +46,12 @@ func start(t *testing.T, cfg Config) (r Ready, stop func() error) {
 	ended := make(chan struct{})
 	var err error
 	go func() { defer close(ended); err = Registrar(ctx, cfg) }()
+	awaitPorts := sync.OnceFunc(func() { awaitClosed(cfg.HTTP, cfg.NATSListen, cfg.Gossip) })
 	stop = func() error {
 		cancel()
 		select {
 		case <-ended:
+			awaitPorts()
 			return err
 		case <-time.After(testkit.Timeout):
 			return errors.New("it does not stop")
@@ -63,6 +66,22 @@ func start(t *testing.T, cfg Config) (r Ready, stop func() error) {
 		t.Fatal("it does not start")
 	}
 	return r, stop
+}
+
+// awaitClosed waits a while until nothing listens at addrs. A process that another test starts has copies of all sockets
+// between its fork and its exec, so a port can outlast its listener.
+func awaitClosed(addrs ...string) {
+	deadline := time.Now().Add(5 * time.Second)
+	for _, addr := range addrs {
+		for time.Now().Before(deadline) {
+			conn, err := net.DialTimeout("tcp", addr, time.Second)
+			if err != nil {
+				break
+			}
+			_ = conn.Close()
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
 }
 
 // fixed gives a registrar that will start again ports that nobody else takes meanwhile.
