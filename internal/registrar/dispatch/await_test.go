@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -176,5 +177,21 @@ func TestQ38_theEndOfATermWakesTheReaders(t *testing.T) {
 			w.Fatal("the term goes on")
 		}
 		w.wantSentOn("after the term", answer())
+	})
+}
+
+func TestQ38_onlyANodesEndOfAQueuedRunIsGiven(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		for what, change := range map[string]func(*store.Entry){
+			"a run that the registrars have given up": func(e *store.Entry) { e.Verdict = store.Given },
+			"a run that was never queued":             func(e *store.Entry) { e.Record.Run.Stored = false },
+		} {
+			id := w.add()
+			e := &store.Entry{Record: &w.returns42(w.takes(a, id)[0]).Ended[0], Source: store.FromReport}
+			change(e)
+			w.entries[id] = e
+			w.wantSentOn("for "+what, w.awaitsEnd(id)())
+		}
 	})
 }
