@@ -5,11 +5,15 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -139,6 +143,34 @@ func TestQueueAll_passesOnACancelUnderOneDeadline(t *testing.T) {
 		time.Sleep(time.Minute)
 		if len(failed) != len(all) {
 			s.Errorf("%d of %d cancels have given up", len(failed), len(all))
+		}
+	})
+}
+
+func TestQueueAll_passesOnACancelToAllRunsThatAreSlowToEnd(t *testing.T) {
+	inShop(t, func(s *shop) {
+		var canceled atomic.Int64
+		s.spawn(s.back, grind.Serve(func(ctx context.Context, _ int) (int, error) {
+			<-ctx.Done()
+			canceled.Add(1)
+			time.Sleep(4 * time.Second)
+			return 0, ctx.Err()
+		}).WithLimit(queue.MaxAdds))
+		all := make([]*journal.Run, queue.MaxAdds)
+		for i := range all {
+			id := must.Get(uuid.Parse(s.queue(grind, 0, cluster.RunOptions{}).ID()))
+			all[i] = &journal.Run{ID: id, State: journal.RunQueued, Stored: true}
+		}
+		time.Sleep(time.Second)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() {
+			why := &cluster.Canceled{Canceller: identity.ActorID{Name: "ann"}}
+			runs.Client{Node: s.front}.CancelAllStarted(s.Context(), all, why, func(_ *journal.Run, err error) { s.Error(err) })
+		})
+		time.Sleep(3 * time.Second)
+		if n := canceled.Load(); n != queue.MaxAdds {
+			s.Errorf("the cancel has reached %d of %d runs before the first has ended", n, queue.MaxAdds)
 		}
 	})
 }

@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
@@ -63,8 +62,9 @@ func (c Client) CancelStarted(ctx context.Context, run journal.Run, cause error)
 	return c.passOn(ctx, run, why)
 }
 
-// CancelAllStarted is [Client.CancelStarted] for several runs, which share its timeout. It begins with the last, which
-// would otherwise get the worker that an earlier one frees. It calls failed, perhaps concurrently, for each that fails.
+// CancelAllStarted is [Client.CancelStarted] for the runs of one request, which share its timeout. It cancels all at once,
+// because each cancel waits for an end. It begins with the last, which would otherwise get the worker that an earlier one
+// frees. It calls failed, perhaps concurrently, for each that fails.
 func (c Client) CancelAllStarted(ctx context.Context, all []*journal.Run, cause error, failed func(*journal.Run, error)) {
 	why := racedCancel(cause)
 	if why == nil {
@@ -72,21 +72,16 @@ func (c Client) CancelAllStarted(ctx context.Context, all []*journal.Run, cause 
 	}
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), racedCancelTimeout)
 	defer stop()
-	var cancels errgroup.Group
-	cancels.SetLimit(maxRacedCancels)
+	var cancels sync.WaitGroup
 	for _, run := range slices.Backward(all) {
-		cancels.Go(func() error {
+		cancels.Go(func() {
 			if _, err := c.passOn(ctx, *run, why); err != nil {
 				failed(run, err)
 			}
-			return nil
 		})
 	}
-	_ = cancels.Wait() // None returns an error.
+	cancels.Wait()
 }
-
-// maxRacedCancels is how many runs [Client.CancelAllStarted] cancels at a time.
-const maxRacedCancels = 64
 
 // racedCancel returns the cancel that cause stands for, or nil if a run outlives cause.
 func racedCancel(cause error) *cluster.Canceled {
