@@ -185,7 +185,7 @@ func (l *Locator) find(id string) (found Located) {
 		return found
 	}
 	answers, silent, isComplete := l.askFor(id, nodes)
-	if entity, ok := l.lateEntity(id, answers, actors); ok {
+	if entity, ok := l.lateEntity(id, survey{nodes, actors, answers, silent}); ok {
 		found.Targets = append(found.Targets, Target{Actor: entity})
 		if wholeID(id) != (identity.UUID{}) {
 			return found
@@ -214,24 +214,33 @@ func (l *Locator) find(id string) (found Located) {
 	return found
 }
 
-// lateEntity returns an entity with id that runs, although it is not among the registered actors. Nodes look up only whole
-// ids. So a part of an id finds such an entity only by its contexts, which must not be canceled in its place.
-func (l *Locator) lateEntity(id string, answers []*batch, registered []identity.ActorID) (entity identity.ActorID, ok bool) {
+// A survey is what a search has learned about an id.
+type survey struct {
+	nodes      []identity.NodeID  // All that the registrar knows.
+	registered []identity.ActorID // Those with the id.
+	answers    []*batch
+	silent     []identity.NodeID
+}
+
+// lateEntity returns an entity with id that may run, although it is not registered. Its contexts must not be canceled in its
+// place. Nodes look up only whole ids, so a part of an id finds such an entity only by these contexts.
+func (l *Locator) lateEntity(id string, s survey) (entity identity.ActorID, ok bool) {
+	opener, hasOpened := unregisteredOpener(id, s.answers, s.registered)
 	whole := wholeID(id)
 	if whole == (identity.UUID{}) {
-		opener, ok := unregisteredOpener(id, answers, registered)
-		if !ok {
+		if !hasOpened {
 			return entity, false
 		}
 		whole = opener.UUID
-		answers, _ = askAll(l.Bus, newSubjects(l.Realm), []identity.NodeID{opener.Node}, question{Running: true, ID: whole.String()}, 1)
+		s.answers, s.silent = askAll(l.Bus, newSubjects(l.Realm), []identity.NodeID{opener.Node}, question{Running: true, ID: whole.String()}, 1)
 	}
-	for _, b := range answers {
+	for _, b := range s.answers {
 		if b.Entity.UUID == whole && b.Entity.Node == b.Node {
 			return b.Entity, true
 		}
 	}
-	return entity, false
+	// Only its node can deny the entity, unless that is gone.
+	return opener, hasOpened && slices.Contains(s.silent, opener.Node) && slices.Contains(s.nodes, opener.Node)
 }
 
 // unregisteredOpener returns an entity with id that has opened a context in answers, and is not registered.

@@ -73,3 +73,36 @@ func TestLocate_visitsAllActorsOnlyForAShortID(t *testing.T) {
 		}
 	})
 }
+
+// The call of an entity that is not registered yet must not be canceled in its place.
+func TestLocate_keepsALateEntityWhoseNodeIsSilent(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ isShort, isEvicted bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			bus := transport.NewMemory().Attach()
+			defer bus.Close()
+			host, callee := identity.NodeID{Name: "host", UUID: identity.New()}, identity.NodeID{Name: "callee", UUID: identity.New()}
+			lamp := identity.ActorID{Name: "entity:lamp:a", UUID: identity.New(), Node: host}
+			call := journal.Event{Actor: identity.ActorID{Name: "sh", UUID: identity.New(), Node: callee}, Context: identity.New(), Peer: lamp}
+			if err := journal.NewNode(callee).Serve(bus, "", func(int) ([]journal.Event, int) { return []journal.Event{call}, 0 }); err != nil {
+				t.Fatal(err)
+			}
+			nodes, want := []identity.NodeID{callee, host}, journal.Target{Actor: lamp}
+			if tt.isEvicted {
+				nodes, want = nodes[:1], journal.Target{Actor: call.Actor, Context: call.Context, Opener: lamp}
+			}
+			stop, err := (&journal.Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) { return nodes, nil }}).Serve()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer stop()
+			id := lamp.UUID.String()
+			if tt.isShort {
+				id = journal.Short(lamp.UUID)
+			}
+			if found, err := journal.Locate(t.Context(), bus, "", id); err != nil || !slices.Equal(found.Targets, []journal.Target{want}) {
+				t.Errorf("%+v: found %+v, %v, want %+v", tt, found, err, want)
+			}
+		})
+	}
+}
