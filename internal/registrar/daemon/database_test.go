@@ -12,7 +12,7 @@ import (
 
 // A leader that counted all registrars that gossip hears would keep its term while few nodes can reach it.
 func TestDatabase_leaderCountsOnlyLinkedRegistrars(t *testing.T) {
-	t.Parallel()
+	// It starts a process, so it is not parallel; see fixed.
 	testkit.SkipIfShort(t)
 	url := pgtest.URL(t)
 	database, err := postgres.ParseAddress(url)
@@ -36,7 +36,7 @@ func TestDatabase_leaderCountsOnlyLinkedRegistrars(t *testing.T) {
 }
 
 func TestDatabase_registrarIsNotReadyUntilItHasUpdatedTheTables(t *testing.T) {
-	t.Parallel()
+	// It starts a process, so it is not parallel; see fixed.
 	testkit.SkipIfShort(t)
 	url := pgtest.URL(t)
 	database, err := postgres.ParseAddress(url)

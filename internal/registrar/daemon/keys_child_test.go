@@ -19,7 +19,7 @@ var doubler = cluster.Kind{Name: "doubler", Serve: func(context.Context, *cluste
 // In a cluster with keys, a node's peer and the actors that it starts in processes of
 // their own join with its keys; others do not join.
 func TestKeys_comeWithTheNode(t *testing.T) {
-	t.Parallel()
+	// It starts a process, so it is not parallel; see fixed.
 	if runtime.GOOS != "linux" {
 		t.Skip("actors in processes are tested on Linux")
 	}

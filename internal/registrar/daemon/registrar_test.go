@@ -9,7 +9,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -46,12 +45,10 @@ func start(t *testing.T, cfg Config) (r Ready, stop func() error) {
 	ended := make(chan struct{})
 	var err error
 	go func() { defer close(ended); err = Registrar(ctx, cfg) }()
-	awaitPorts := sync.OnceFunc(func() { awaitClosed(cfg.HTTP, cfg.NATSListen, cfg.Gossip) })
 	stop = func() error {
 		cancel()
 		select {
 		case <-ended:
-			awaitPorts()
 			return err
 		case <-time.After(testkit.Timeout):
 			return errors.New("it does not stop")
@@ -68,23 +65,9 @@ func start(t *testing.T, cfg Config) (r Ready, stop func() error) {
 	return r, stop
 }
 
-// awaitClosed waits a while until nothing listens at addrs. A process that another test starts has copies of all sockets
-// between its fork and its exec, so a port can outlast its listener.
-func awaitClosed(addrs ...string) {
-	deadline := time.Now().Add(5 * time.Second)
-	for _, addr := range addrs {
-		for time.Now().Before(deadline) {
-			conn, err := net.DialTimeout("tcp", addr, time.Second)
-			if err != nil {
-				break
-			}
-			_ = conn.Close()
-			time.Sleep(10 * time.Millisecond)
-		}
-	}
-}
-
 // fixed gives a registrar that will start again ports that nobody else takes meanwhile.
+// No test may start a process beside it. Between its fork and its exec, that has copies of all sockets, so a port would
+// outlast its listener.
 func fixed(t *testing.T, cfg Config) Config {
 	t.Helper()
 	cfg.HTTP = testkit.FreeAddr(t)
