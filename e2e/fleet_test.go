@@ -27,7 +27,7 @@ var (
 	fleetActors   = flag.Int("fleet.actors", 10, "actors of each light node")
 	fleetSpread   = flag.Duration("fleet.spread", 0, "spread the starts of the light nodes over this time; 0 starts all at once")
 	fleetIdle     = flag.Duration("fleet.idle", 6*time.Second, "how long the nodes of TestLongFleet are watched")
-	fleetWait     = flag.Duration("fleet.wait", 6*testTimeout, "how long a phase of TestLongFleet may take, beyond -fleet.spread")
+	fleetWait     = flag.Duration("fleet.wait", 6*stepTimeout, "how long a phase of TestLongFleet may take, beyond -fleet.spread")
 	fleetStorms   = flag.Bool("fleet.storms", false, "also freeze a node, restart a registrar, and kill a third of the light nodes")
 	fleetProfiles = flag.String("fleet.profiles", "", "`directory` for the logs of all processes, and profiles of each phase from registrars and light nodes")
 	fleetEarlier  = flag.String("fleet.earlier", "", "directory with the commands of the previous release, for one registrar and every tenth node")
@@ -67,7 +67,7 @@ func TestLongFleet(t *testing.T) {
 		f.startRegistrar(1, "--gossip", old.Gossip, "--nats-listen", strings.TrimPrefix(old.NATS, "nats://"))
 		f.awaitAll()
 	})
-	f.phase("after-restart", func() { time.Sleep(testTimeout) }) // Longer than any grace period.
+	f.phase("after-restart", func() { time.Sleep(stepTimeout) }) // Longer than any grace period.
 	f.phase("kill-third", func() {
 		for _, host := range f.hosts[:len(f.hosts)/3] {
 			f.end(host, syscall.SIGKILL)

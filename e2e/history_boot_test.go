@@ -184,7 +184,7 @@ func (h *history) awaitService() {
 	for _, g := range h.gateways() {
 		for _, path := range []string{jobPath, funcPath, queuedJobPath, queuedFuncPath, bulkPath} {
 			testkit.Eventually(h.T, "a job through "+g.name, func() bool {
-				return h.ask(testTimeout, g, http.MethodPost, path, `{"args": ["check", "0", "plain"]}`).status == http.StatusOK
+				return h.ask(stepTimeout, g, http.MethodPost, path, `{"args": ["check", "0", "plain"]}`).status == http.StatusOK
 			})
 		}
 	}

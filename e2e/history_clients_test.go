@@ -283,7 +283,7 @@ func (h *history) startWithKey(j *historyJob, gateway historyAPI, isBalanced boo
 func (h *history) stream(j *historyJob, gateway historyAPI) {
 	var stopper sync.WaitGroup
 	defer stopper.Wait()
-	ctx, leave := context.WithTimeout(h.Context(), 2*testTimeout)
+	ctx, leave := context.WithTimeout(h.Context(), 2*stepTimeout)
 	defer leave()
 	var headers []string
 	if j.kind == "run" {

@@ -74,7 +74,7 @@ func (h *history) injectFaults(random *rand.Rand) {
 		switch {
 		case isOver && len(active) == 0:
 			return
-		case isOver && time.Since(end) > testTimeout:
+		case isOver && time.Since(end) > stepTimeout:
 			h.Fatalf("%s does not end after SIGTERM", active[0].machine.name)
 		case time.Since(end) > maxOvertime:
 			h.Errorf("the machine or the cluster is too slow: %d runs and %d kinds of faults are left", h.bulkLeft.Load(), max(due, 0))

@@ -70,7 +70,7 @@ func (h *history) awaitLongJobs() {
 	began := time.Now()
 	for _, m := range h.withRoles("w") {
 		for !h.hasLongJob(m) {
-			if time.Since(began) > testTimeout {
+			if time.Since(began) > stepTimeout {
 				h.Logf("%s has no long job when the faults begin; %s", m.name, loadavg())
 				break
 			}

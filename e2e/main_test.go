@@ -27,8 +27,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 )
 
-// testTimeout bounds every wait of the tests. It says nothing about speed.
-const testTimeout = 30 * time.Second
+// testTimeout bounds the waits for what must happen. It says nothing about speed.
+const testTimeout = testkit.Timeout
+
+// stepTimeout is for what a test may really wait out, such as a join that fails, and for the deadlines of trials.
+const stepTimeout = 30 * time.Second
 
 // These say how many tests run side by side. Most of them wait most of the time, but a long trial has many processes.
 const testsAtOnce, trialsAtOnce = 8, 5
@@ -167,7 +170,7 @@ func launch(t *testing.T, env []string, cmd *exec.Cmd) *program {
 	t.Helper()
 	p := &program{t: t, cmd: cmd, done: make(chan struct{}), eof: make(chan struct{}), more: make(chan struct{})}
 	// On a busy machine, a node may need more than the usual 5 seconds to join.
-	p.cmd.Env = slices.Concat(os.Environ(), []string{"TANDEM_JOIN_TIMEOUT=" + testTimeout.String()}, env)
+	p.cmd.Env = slices.Concat(os.Environ(), []string{"TANDEM_JOIN_TIMEOUT=" + stepTimeout.String()}, env)
 	out, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

@@ -152,7 +152,7 @@ tools: {cat: {description: Counts.}}`
 
 // send returns the status of the answer, or 0 if there is none, and the id of a run that has started.
 func (r largeRequest) send(t *testing.T, url string, body []byte, key int) (status int, run string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 4*testTimeout) // Near its limit, a node mostly collects garbage.
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout) // Near its limit, a node mostly collects garbage.
 	defer cancel()
 	req, _ := http.NewRequestWithContext(ctx, cmp.Or(r.method, http.MethodPost), url+r.path, bytes.NewReader(body))
 	req.Header.Set("Content-Type", cmp.Or(r.kind, "application/json"))

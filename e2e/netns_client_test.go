@@ -58,7 +58,7 @@ func TestLongNetns_vanishedClientIsCutOffButPausedOneIsNot(t *testing.T) {
 		t.Fatalf("the job did not print its pid: %v", lines.Err())
 	}
 	vanished.drop([]string{""}, []string{""})
-	for tick, deadline := time.Tick(200*time.Millisecond), time.Now().Add(2*testTimeout); alive(pid) || server.connectionsTo(vanished) != ""; <-tick {
+	for tick, deadline := time.Tick(200*time.Millisecond), time.Now().Add(2*stepTimeout); alive(pid) || server.connectionsTo(vanished) != ""; <-tick {
 		if time.Now().After(deadline) {
 			t.Fatalf("job of the vanished client runs: %v; connections:\n%s", alive(pid), server.connectionsTo(vanished))
 		}
@@ -81,7 +81,7 @@ func (h *host) openStream(addr, method, path, body string) io.Reader {
 		h.lab.Fatal(err)
 	}
 	h.lab.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(4 * testTimeout))
+	_ = c.SetDeadline(time.Now().Add(4 * stepTimeout))
 	_ = c.(*net.TCPConn).SetReadBuffer(64 << 10)
 	_, _ = fmt.Fprintf(c, "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", method, path, addr, len(body), body)
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)

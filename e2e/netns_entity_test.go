@@ -218,7 +218,7 @@ func (h *history) awaitActors(m *historyMachine, actors int) {
 			Ready          bool
 			Actors, Behind int
 		}
-		reply = h.ask(testTimeout, h.api(m), http.MethodGet, "/v1/status", "")
+		reply = h.ask(stepTimeout, h.api(m), http.MethodGet, "/v1/status", "")
 		_ = json.Unmarshal(reply.body, &status) // Without an answer, it is not ready.
 		if status.Ready && status.Behind == 0 && status.Actors >= actors {
 			h.Logf("%s has %d actors %v after its start", m.name, status.Actors, time.Since(m.bootedAt).Round(time.Second))

@@ -58,7 +58,7 @@ func TestPast_isCopiedWithinTheMemoryOfTheChart(t *testing.T) {
 		all = append(all, &backlogged{registrar: r})
 		begun := time.Now()
 		for ; !r.isReady(); <-time.After(10 * time.Millisecond) {
-			if time.Since(begun) > testTimeout+time.Duration(*catchUpSize)*time.Second {
+			if time.Since(begun) > stepTimeout+time.Duration(*catchUpSize)*time.Second {
 				t.Fatalf("%s does not catch up", name)
 			}
 			if name == "r2" && first.add(soon(t), int64(added)) == nil { // Before that, there is no majority.

@@ -150,7 +150,7 @@ func (c *queueCluster) gateway(from, name string) (*program, string) {
 // try runs the command node, which joins the cluster unless it gets --gateway.
 func (c *queueCluster) try(from string, args ...string) (stdout, stderr string, code int) {
 	c.Helper()
-	ctx, stop := context.WithTimeout(c.Context(), 10*testTimeout) // It may queue thousands of runs.
+	ctx, stop := context.WithTimeout(c.Context(), 3*testTimeout) // It may queue thousands of runs.
 	defer stop()
 	return runCommand(c.T, c.env(), exec.CommandContext(ctx, filepath.Join(from, "node"), args...))
 }
@@ -163,7 +163,7 @@ func (c *queueCluster) startCommand(from string, args ...string) *program {
 
 // env returns the variables of a command. No command knows the results of an earlier one.
 func (c *queueCluster) env() []string {
-	return []string{"TANDEM_CLUSTER=" + c.join, "TANDEM_JOIN_TIMEOUT=" + testTimeout.String(), "XDG_STATE_HOME=" + c.TempDir(), patientLinks}
+	return []string{"TANDEM_CLUSTER=" + c.join, "TANDEM_JOIN_TIMEOUT=" + stepTimeout.String(), "XDG_STATE_HOME=" + c.TempDir(), patientLinks}
 }
 
 // node is try for a command that must succeed. It returns its output.

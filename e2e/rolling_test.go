@@ -53,7 +53,7 @@ func (l *load) call() {
 }
 
 func (l *load) callOnce(text string) error {
-	ctx, stop := context.WithTimeout(context.Background(), testTimeout)
+	ctx, stop := context.WithTimeout(context.Background(), stepTimeout)
 	defer stop()
 	return l.node.Try(ctx, "echo", func(p *cluster.Portal) error {
 		got, err := echo.Call.Call(ctx, p, text)

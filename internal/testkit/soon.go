@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Soon returns a context for connecting, which ends with the test or after a minute. Without a deadline, connecting
+// Soon returns a context for connecting, which ends with the test or after [Timeout]. Without a deadline, connecting
 // times out after 5 seconds, which can be too short on a loaded machine.
 func Soon(t testing.TB) context.Context {
 	t.Helper()
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), Timeout)
 	t.Cleanup(stop)
 	return ctx
 }

@@ -7,7 +7,7 @@ import (
 
 // Timeout is how long a test waits for something that must happen. It only ends a test that would otherwise hang,
 // so it is long enough for a heavily loaded machine.
-const Timeout = time.Minute
+const Timeout = 2 * time.Minute
 
 // Receive returns the next value from c. It fails the test if none arrives within [Timeout].
 func Receive[T any](t testing.TB, what string, c <-chan T) (v T) {
