@@ -119,7 +119,7 @@ type Client struct {
 // nothing changed.
 //
 // Each try first looks for a dispatcher, so that the lack of one gives a definite error unless r was already sent. If a
-// request to start a run is resent and gets a refusal that may be temporary, its outcome is uncertain, too. Starts that
+// request to start a run is resent and gets a refusal that may be temporary, its outcome is uncertain, too. Many starts that
 // are asked for at the same time share messages.
 func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	// This timeout is extended while the connection lags or a large message makes progress.

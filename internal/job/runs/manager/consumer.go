@@ -26,6 +26,9 @@ import (
 // A manager takes runs from the queue of the registrars in exchanges, one at a time. Each exchange also carries the
 // ends of earlier runs, and a worker counts as free only with that. So a crash loses no more runs than there are
 // workers, besides those that the node has prefetched.
+//
+// The node and the dispatcher thus take turns. They could overlap if the node sent its runs in halves. But that doubles
+// the commits, which gains little beside a fast database and loses much beside a distant one.
 
 const (
 	// holdLasts is how long a pool holds a worker. An older reservation is of no use.
