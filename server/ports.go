@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/enroll"
 )
@@ -114,24 +115,12 @@ func (p *ports) takeBlock(first uint16) (release func(), err error) {
 	}
 	release = func() { _ = held.Close() } // It carries no data, and a second Close does no harm.
 	for port := first + 1; port < first+blockSize; port++ {
-		if err := checkFree(p.at(port)); err != nil {
+		if err := address.CheckFree(p.at(port), "tcp", "udp"); err != nil {
 			release()
 			return nil, err
 		}
 	}
 	return release, nil
-}
-
-func checkFree(addr string) error {
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		return err
-	}
-	c, err := net.ListenPacket("udp", addr)
-	if err == nil {
-		err = c.Close()
-	}
-	return errors.Join(err, l.Close())
 }
 
 func (p *ports) at(port uint16) string { return net.JoinHostPort(p.Host, strconv.Itoa(int(port))) }

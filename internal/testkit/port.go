@@ -3,8 +3,10 @@ package testkit
 import (
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -52,6 +54,10 @@ func FreeAddr(t *testing.T) string {
 func address(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 func isFree(addr string) bool {
+	if runtime.GOOS == "linux" { // A child that is forked now would keep the port; see address.CheckFree.
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return false

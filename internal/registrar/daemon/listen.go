@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
@@ -32,7 +33,7 @@ func (r *registrar) servePlain() error {
 func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	host, port, err := splitHostPort(r.cfg.NATSListen)
 	if err == nil {
-		err = checkFree(r.cfg.NATSListen, "tcp")
+		err = address.CheckFree(r.cfg.NATSListen, "tcp")
 	}
 	if err != nil {
 		return nil, &ListenError{PortNATS, r.cfg.NATSListen, err}
@@ -53,7 +54,7 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	// Port 0 picks a free port, and needs no check.
 	if cfg.ClusterPort != 0 {
 		addr := net.JoinHostPort(host, strconv.Itoa(cfg.ClusterPort))
-		if err := checkFree(addr, "tcp"); err != nil {
+		if err := address.CheckFree(addr, "tcp"); err != nil {
 			return nil, &ListenError{PortNATSCluster, addr, err}
 		}
 	}
@@ -89,27 +90,6 @@ func splitHostPort(addr string) (host string, port int, err error) {
 	}
 	port, err = net.LookupPort("tcp", service)
 	return host, port, err
-}
-
-// checkFree returns an error if addr cannot be listened on. The libraries that listen there later give less
-// helpful errors.
-func checkFree(addr string, networks ...string) error {
-	for _, network := range networks {
-		if network == "udp" {
-			c, err := net.ListenPacket(network, addr)
-			if err != nil {
-				return err
-			}
-			_ = c.Close() // Nothing was sent.
-			continue
-		}
-		l, err := net.Listen(network, addr)
-		if err != nil {
-			return err
-		}
-		_ = l.Close() // Nothing was accepted.
-	}
-	return nil
 }
 
 // withLoopbackHost replaces a wildcard host in addr, such as 0.0.0.0, by the loopback address, so that local clients

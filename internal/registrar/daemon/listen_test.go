@@ -1,10 +1,6 @@
 package daemon
 
 import (
-	"errors"
-	"net"
-	"strconv"
-	"syscall"
 	"testing"
 )
 
@@ -34,28 +30,5 @@ func TestSplit_noHostIsEveryOne(t *testing.T) {
 		if _, _, err := splitHostPort(bad); err == nil {
 			t.Errorf("split(%q) is accepted", bad)
 		}
-	}
-}
-
-func TestFree_seesBothProtocols(t *testing.T) {
-	t.Parallel()
-	tcp, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tcp.Close()
-	udp, err := net.ListenPacket("udp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer udp.Close()
-	udpAddr := "127.0.0.1:" + strconv.Itoa(udp.LocalAddr().(*net.UDPAddr).Port)
-	for _, addr := range []string{tcp.Addr().String(), udpAddr} {
-		if err := checkFree(addr, "tcp", "udp"); !errors.Is(err, syscall.EADDRINUSE) {
-			t.Errorf("checkFree(%s) = %v, want in use", addr, err)
-		}
-	}
-	if err := checkFree("127.0.0.1:0", "tcp", "udp"); err != nil {
-		t.Error(err)
 	}
 }

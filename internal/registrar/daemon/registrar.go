@@ -344,7 +344,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 // startDiscovery joins the other registrars. It fails if their release is too old.
 func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 	// Try the port first, because the gossip library gives a less helpful error if it is taken.
-	if err = checkFree(r.cfg.Gossip, "tcp", "udp"); err != nil {
+	if err = address.CheckFree(r.cfg.Gossip, "tcp", "udp"); err != nil {
 		return &ListenError{PortGossip, r.cfg.Gossip, err}
 	}
 	advertise := ""

@@ -266,7 +266,6 @@ func TestRegistrar_abortSkipsTheGrace(t *testing.T) {
 	_ = stop() // It may say what was cut off.
 }
 
-// A browser connects before it has a question. The stop has only a short grace, so the test does not run in parallel.
 func TestRegistrar_waitsForItsOwnSlowBrokerAtTheStop(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)
@@ -284,6 +283,7 @@ func TestRegistrar_waitsForItsOwnSlowBrokerAtTheStop(t *testing.T) {
 	}
 }
 
+// A browser connects before it has a question. The stop has only a short grace, so the test does not run in parallel.
 func TestRegistrar_silentConnectionDoesNotDelayTheStop(t *testing.T) {
 	r, stop := start(t, Config{StopGrace: 5 * time.Second}) // With more, net/http would give the connection up by itself.
 	silent, err := net.Dial("tcp", strings.TrimPrefix(r.HTTPURL, "http://"))
