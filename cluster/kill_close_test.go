@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 )
 
@@ -29,7 +30,8 @@ func (c *stallingContext) Done() <-chan struct{} {
 func TestCancelID_isAnsweredByANodeThatClosesBecauseOfIt(t *testing.T) {
 	t.Parallel()
 	eachFabric(t, func(w *world) {
-		a, b := w.node("a"), w.node("b")
+		// The broker's refusal of a ping to the closed node could overtake the answer.
+		a, b := w.node("a"), w.with(cluster.Config{Name: "b", Heartbeat: testTimeout / 4, LinkTimeout: testTimeout})
 		w.spawn(a, "idle") // Then the registrar knows the node.
 		id, parent := identity.New(), &stallingContext{Context: w.ctx()}
 		ctx, end, err := a.BeginRequest(parent, "ann", id)

@@ -107,7 +107,7 @@ func (w *world) node(name string) *cluster.Node { return w.with(cluster.Config{N
 
 func (w *world) with(cfg cluster.Config) *cluster.Node {
 	w.Helper()
-	cfg.Join, cfg.Heartbeat = w.url, 50*time.Millisecond
+	cfg.Join, cfg.Heartbeat = w.url, cmp.Or(cfg.Heartbeat, 50*time.Millisecond)
 	if w.isBubble {
 		cfg.LinkTimeout = cmp.Or(cfg.LinkTimeout, 2*time.Second)
 	} else { // Long timeouts, so that no live node counts as lost on a busy machine.

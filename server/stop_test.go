@@ -127,6 +127,7 @@ func TestClose_staysForANodeThatDrainsItsEntities(t *testing.T) {
 	go func() { _, err := Greet.Call(t.Context(), node.Entity("cart", "ann"), ""); results <- err }()
 	<-begun
 	go func() { results <- node.Drain(t.Context()) }()
+	testkit.Eventually(t, "the drain", func() bool { return node.Err() != nil })
 	noError(t, s.Node().Drain(testkit.Soon(t)))
 	go func() { results <- s.Close() }()
 	select {

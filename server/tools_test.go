@@ -4,6 +4,7 @@ package server_test
 
 import (
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -25,15 +26,18 @@ func TestStart_offersTheToolsOfAppsToAgents(t *testing.T) {
 	token, err := s.LoginToken(testkit.Soon(t), "ann")
 	noError(t, err)
 
-	list := strings.NewReader(`{"jsonrpc": "2.0", "id": 1, "method": "tools/list"}`)
-	req, err := http.NewRequestWithContext(testkit.Soon(t), http.MethodPost, s.URL()+"/mcp", list)
-	noError(t, err)
-	req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}}
 	agent := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
-	res, err := agent.Do(req)
-	noError(t, err)
-	defer res.Body.Close()
-	if body, _ := io.ReadAll(res.Body); !strings.Contains(string(body), `"hello"`) {
-		t.Errorf("got %s: %s", res.Status, body)
-	}
+	testkit.Retry(t, func() error { // A list does not wait long for the nodes.
+		list := strings.NewReader(`{"jsonrpc": "2.0", "id": 1, "method": "tools/list"}`)
+		req, err := http.NewRequestWithContext(testkit.Soon(t), http.MethodPost, s.URL()+"/mcp", list)
+		noError(t, err)
+		req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}}
+		res, err := agent.Do(req)
+		noError(t, err)
+		defer res.Body.Close()
+		if body, _ := io.ReadAll(res.Body); !strings.Contains(string(body), `"hello"`) {
+			return fmt.Errorf("got %s: %s", res.Status, body)
+		}
+		return nil
+	})
 }

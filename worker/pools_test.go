@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 func TestPython_aPoolOfThreadsCountsOnlyWhileItHasWorkOfTheJob(t *testing.T) {
@@ -26,7 +28,7 @@ func TestPython_aPoolOfThreadsCountsOnlyWhileItHasWorkOfTheJob(t *testing.T) {
 			}
 			t.Log(python, ways)
 			for _, way := range ways {
-				if f := h.cancel(h.begin("use", fmt.Sprintf(`{"way":%q,"ends":true}`, way)), 10*time.Second); !f.Clean {
+				if f := h.cancel(h.begin("use", fmt.Sprintf(`{"way":%q,"ends":true}`, way)), testkit.Timeout); !f.Clean {
 					t.Errorf("%s: not clean after the call has ended: %s", way, f.Left)
 				}
 				if h.cancel(h.begin("use", fmt.Sprintf(`{"way":%q,"ends":false}`, way)), 20*time.Millisecond).Clean {
