@@ -63,7 +63,7 @@ func (c Client) CancelStarted(ctx context.Context, run journal.Run, cause error)
 }
 
 // CancelAllStarted is [Client.CancelStarted] for the runs of one request, which share its timeout. It cancels all at once,
-// because each cancel waits for an end. It begins with the last, which would otherwise get the worker that an earlier one
+// because each cancel waits for an end. It starts with the last, so that this seldom gets the worker that an earlier one
 // frees. It calls failed, perhaps concurrently, for each that fails.
 func (c Client) CancelAllStarted(ctx context.Context, all []*journal.Run, cause error, failed func(*journal.Run, error)) {
 	why := racedCancel(cause)
