@@ -1,4 +1,4 @@
-"""Measures Tandem beside other systems, in interleaved rounds, and prints one table. See docs/performance.md."""
+"""Measures Tandem beside other systems, in interleaved rounds, and prints one table. See README.md."""
 
 import argparse
 import json

@@ -1,4 +1,4 @@
-"""Measures one Go program that embeds its server, beside River in one program. See docs/performance.md.
+"""Measures one Go program that embeds its server, beside River in one program. See README.md.
 
 It needs Linux, Go and PostgreSQL. It builds the programs in embeddedgo, and gives each start a new database.
 

@@ -1,4 +1,4 @@
-"""Measurements for docs/performance.md. TestTrial in ../python_test.go runs them. They need Linux and ffmpeg."""
+"""Measurements of the client. TestTrial in ../python_test.go runs them. They need Linux and ffmpeg."""
 
 import asyncio
 import filecmp

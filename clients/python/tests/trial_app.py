@@ -1,4 +1,4 @@
-"""The same work as an app and as a plain worker. Run it for the figures of docs/performance.md."""
+"""The same work as an app and as a plain worker. Run it to compare their speed."""
 
 import statistics
 import sys
