@@ -76,7 +76,7 @@ func TestChart_refusesWhatCannotWork(t *testing.T) {
 		"gateway.ingress.enabled=true,registrar.ingress.enabled=true":                            "registrar.ingress and gateway.ingress: both would serve all of any host",
 		"gateway.httpRoute.enabled=true":                                                         "gateway.httpRoute.parentRefs: name the Gateway",
 		"insecure=true,gateway.ingress.enabled=true":                                             "gateway: with insecure=true whoever reaches its service may run and cancel everything",
-		"insecure=true,serviceMonitor.enabled=true":                                              "say in networkPolicy.httpFrom where Prometheus is",
+		"insecure=true,serviceMonitor.enabled=true":                                              "say in networkPolicy.metricsFrom where Prometheus is",
 		"insecure=true,registrar.service.type=NodePort":                                          "registrar: with insecure=true",
 		"fullnameOverride=a-name-of-forty-letters-which-is-allowed,nodes.long-winded.replicas=1": "choose a shorter name",
 	} {

@@ -382,10 +382,12 @@ networkPolicy:
   enabled: true
   # Other peers that have the same access as those pods, as NetworkPolicyPeer objects.
   extraFrom: []
-  # Peers that can only reach the HTTP ports, as NetworkPolicyPeer objects, such as Prometheus or the Ingress
-  # controller. If empty, everyone can reach services that have an Ingress, an HTTPRoute, a ServiceMonitor, or a type
-  # other than ClusterIP, and nobody else can reach the others.
+  # Restricts all HTTP ports to those pods and to these NetworkPolicyPeer objects, such as the Ingress controller or your
+  # network. If empty, everyone can reach the services that have an Ingress, an HTTPRoute, or a type other than ClusterIP.
   httpFrom: []
+  # [Where Prometheus is](#who-can-connect), as NetworkPolicyPeer objects. They can reach the ports that serve metrics, and
+  # public ports stay public.
+  metricsFrom: []
   egress:
     # Also restrict outgoing connections: to pods of this release, to programs that may join it, and to DNS.
     enabled: false
@@ -396,7 +398,7 @@ networkPolicy:
 serviceMonitor:
   # Let the Prometheus operator collect the metrics of registrars and nodes. The cluster needs
   # monitoring.coreos.com/v1. If you use keys.existingSecret, add the key metrics-token to that Secret, with one of
-  # its tokens as the value.
+  # its tokens as the value. Say in networkPolicy.metricsFrom where Prometheus is.
   enabled: false
   # How often to collect. If empty, Prometheus's default.
   interval: ""

@@ -28,17 +28,19 @@
 {{- end }}
 {{- if .Values.insecure }}
 {{- range $name, $values := dict "gateway" .Values.gateway "registrar" .Values.registrar }}
-{{- if or $values.ingress.enabled $values.httpRoute.enabled (ne $values.service.type "ClusterIP") }}
+{{- if include "tandem.isPublic" $values }}
 {{- fail (printf "%s: with insecure=true whoever reaches its service may run and cancel everything, so it is not shown outside of the cluster; use kubectl port-forward" $name) }}
 {{- end }}
 {{- end }}
 {{- end }}
 {{- with .Values.networkPolicy }}
-{{- if and .enabled $.Values.insecure $.Values.serviceMonitor.enabled (not .httpFrom) (not .extraFrom) }}
-{{- fail "serviceMonitor: with insecure=true not everybody may come in to collect metrics; say in networkPolicy.httpFrom where Prometheus is" }}
+{{- if and .enabled $.Values.serviceMonitor.enabled (not (or .metricsFrom .httpFrom .extraFrom)) }}
+{{- $advice := "say in networkPolicy.metricsFrom where Prometheus is, like [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]" }}
+{{- if $.Values.insecure }}
+{{- fail (print "serviceMonitor: with insecure=true not everybody may come in to collect metrics; " $advice) }}
+{{- else if include "tandem.goGroups" $ | fromJsonArray }}
+{{- fail (print "serviceMonitor: the metrics of a Go program need no token, so they are not open to everybody; " $advice) }}
 {{- end }}
-{{- if and .enabled $.Values.serviceMonitor.enabled (not .httpFrom) (not .extraFrom) (include "tandem.goGroups" $ | fromJsonArray) }}
-{{- fail "serviceMonitor: the metrics of a Go program need no token, so they are not open to everybody; say in networkPolicy.httpFrom where Prometheus is" }}
 {{- end }}
 {{- end }}
 {{- with .Values.networkPolicy.egress }}
@@ -77,7 +79,7 @@
 {{- end }}
 {{- end }}
 {{- with .Values.gateway }}
-{{- if and (not $gateway) (or .ingress.enabled .httpRoute.enabled (ne .service.type "ClusterIP")) }}
+{{- if and (not $gateway) (include "tandem.isPublic" .) }}
 {{- fail "gateway: no group of nodes serves it, so nothing could answer; one needs replicas, and gateway=true" }}
 {{- end }}
 {{- end }}

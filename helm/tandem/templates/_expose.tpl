@@ -4,10 +4,15 @@
 type: {{ $type }}
 {{- with (first .).loadBalancerSourceRanges }}
 {{- if ne $type "LoadBalancer" }}
-{{- fail (printf "%s.loadBalancerSourceRanges cannot restrict a %s service; set type=LoadBalancer, or use networkPolicy.httpFrom" (last $) $type) }}
+{{- fail (printf "%s.loadBalancerSourceRanges cannot restrict a %s service; set type=LoadBalancer, or use networkPolicy.httpFrom, which restricts all HTTP ports of the release and must name all of their users" (last $) $type) }}
 {{- end }}
 loadBalancerSourceRanges: {{ toJson . }}
 {{- end }}
+{{- end }}
+
+{{/* Not empty if a port is offered outside of Kubernetes. The argument is the value registrar, gateway, or go of a group. */}}
+{{- define "tandem.isPublic" -}}
+{{- if or (dig "ingress" "enabled" false .) (dig "httpRoute" "enabled" false .) (ne (dig "service" "type" "ClusterIP" .) "ClusterIP") }}true{{ end }}
 {{- end }}
 
 {{/* The Ingress and the HTTPRoute of a service: (list $ values service port component), if its values want them. */}}

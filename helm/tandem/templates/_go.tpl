@@ -25,11 +25,6 @@
 {{- end }}
 {{- end }}
 
-{{/* Not empty if the program's port is offered outside of Kubernetes. The argument is the value go of a group. */}}
-{{- define "tandem.goIsPublic" -}}
-{{- if or (dig "ingress" "enabled" false .) (dig "httpRoute" "enabled" false .) (ne (dig "service" "type" "ClusterIP" .) "ClusterIP") }}true{{ end }}
-{{- end }}
-
 {{/* Refuses values that a group cannot have with a Go program. */}}
 {{- define "tandem.checkGo" -}}
 {{- $name := .group }}
@@ -40,7 +35,7 @@
   (list (not (or (dig "image" "tag" "" .) (regexMatch "[:@][^/]*$" (dig "image" "repository" "" .)))) "give the version of your program in image.tag")
   (list (or .config .apps) "a Go program reads neither config nor apps; give pools a group of their own, and set limits in env")
   (list (has (int $go.port) (list 7947 7949 8401)) "the ports 7947, 7949 and 8401 belong to the node; choose another go.port")
-  (list (and (include "tandem.goIsPublic" $go) (not $go.port)) "say in go.port where your program listens") }}
+  (list (and (include "tandem.isPublic" $go) (not $go.port)) "say in go.port where your program listens") }}
 {{- if first . }}{{ fail (printf "nodes.%s: %s" $name (last .)) }}{{ end }}
 {{- end }}
 {{- end }}

@@ -43,7 +43,7 @@
 
 {{/* Refuses values that servers cannot have. */}}
 {{- define "tandem.checkServer" -}}
-{{- $gateway := or .Values.gateway.ingress.enabled .Values.gateway.httpRoute.enabled (ne .Values.gateway.service.type "ClusterIP") }}
+{{- $gateway := include "tandem.isPublic" .Values.gateway }}
 {{- with .Values.gateway.service }}{{ $gateway = or $gateway .port .loadBalancerSourceRanges .appProtocol }}{{ end }}
 {{- range list
   (list .Values.insecure "servers always have keys; set insecure=false")

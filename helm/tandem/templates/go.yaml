@@ -7,7 +7,7 @@
 {{- if .go.port }}
 {{- $service := default dict .go.service }}
 {{- $port := default .go.port $service.port | int }}
-{{- $_ := set $ports (toString (int .go.port)) (include "tandem.goIsPublic" .go) }}
+{{- $_ := set $ports (toString (int .go.port)) (include "tandem.isPublic" .go) }}
 ---
 # The port of the Go program itself.
 apiVersion: v1
@@ -41,6 +41,9 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- end }}
+    {{- end }}
+    {{- if $.Values.networkPolicy.metricsFrom }}
+    {{- include "tandem.metricsRule" (list $ "go") | nindent 4 }}
     {{- end }}
 {{- end }}
 {{- end }}

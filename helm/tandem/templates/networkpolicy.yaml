@@ -40,6 +40,8 @@ spec:
     {{- end }}
   {{- end }}
 {{- $goGroups := include "tandem.goGroups" . | fromJsonArray }}
+{{- /* Without metricsFrom, Prometheus may be anywhere. These ports ask for a token. */}}
+{{- $isScrapedByAll := and .Values.serviceMonitor.enabled (not .Values.insecure) (not .Values.networkPolicy.metricsFrom) }}
 {{- range $component, $ports := dict "registrar" (ternary (list 8400) (list 4222 8400) (not (empty .Values.nats.url))) "node" (list 8080) }}
 {{- $values := ternary $.Values.registrar $.Values.gateway (eq $component "registrar") }}
 ---
@@ -68,9 +70,12 @@ spec:
     - from: {{- toYaml . | nindent 8 }}
       ports: [{port: {{ last $ports }}}]
     {{- else }}
-    {{- if or $values.ingress.enabled $values.httpRoute.enabled (ne $values.service.type "ClusterIP") (and $.Values.serviceMonitor.enabled (not $.Values.insecure)) }}
+    {{- if or (include "tandem.isPublic" $values) $isScrapedByAll }}
     - ports: [{port: {{ last $ports }}}] # It is there for others; networkPolicy.httpFrom says for whom.
     {{- end }}
+    {{- end }}
+    {{- if $.Values.networkPolicy.metricsFrom }}
+    {{- include "tandem.metricsRule" (list $ $component) | nindent 4 }}
     {{- end }}
 {{- end }}
 {{- end }}

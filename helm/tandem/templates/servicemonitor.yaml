@@ -16,14 +16,16 @@ spec:
       {{- include "tandem.selectorLabels" $ | nindent 6 }}
       tandem-metrics: "true"
   endpoints:
-    {{- /* Beside servers, nodes have no certificate. */}}
-    {{- range $port := ternary (list "http") (list "http" "http-plain") (not $.Values.server.enabled) }}
-    - port: {{ $port }}
+    {{- $seen := dict }}{{/* One endpoint covers the ports of that name in all services. */}}
+    {{- range include "tandem.scraped" $ | fromJsonArray }}
+    {{- if not (hasKey $seen .name) }}
+    {{- $_ := set $seen .name true }}
+    - port: {{ .name }}
       path: /metrics
-      {{- if not $.Values.insecure }}
+      {{- if .token }}
       authorization: {credentials: {name: {{ include "tandem.keys" $ }}, key: metrics-token}}
       {{- end }}
-      {{- with and $.Values.server.enabled (eq $port "http") (include "tandem.keys" $) | default (include "tandem.tls" $) }}
+      {{- with .ca }}
       scheme: https
       tlsConfig: {ca: {secret: {name: {{ . }}, key: ca.crt}}, serverName: {{ include "tandem.fullname" $ }}-registrar}
       {{- end }}
@@ -31,12 +33,6 @@ spec:
       interval: {{ . }}
       {{- end }}
     {{- end }}
-    {{- if include "tandem.goGroups" $ | fromJsonArray }}
-    - port: http-go
-      path: /metrics
-      {{- with .interval }}
-      interval: {{ . }}
-      {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}
