@@ -170,6 +170,22 @@ groups:
         annotations:
           summary: "{{ $value }} runs wait for {{ $labels.tandem_pool }}, but no node has that pool."
 
+      # The age leaves out the runs that are not due, on hold, paused, or held up by their group or batch.
+      - alert: TandemRunsWaitTooLong
+        # When: A run that needs only a worker has waited for more than 15 minutes, although a node has its pool.
+        # Do: `tandem ps` says why. Add workers, or [allow longer waits](monitoring.md#runs-that-wait-too-long).
+        expr: |
+          max without (instance, pod) (
+            tandem_queue_function_oldest_ready_age_seconds > 15 * 60
+            unless ignoring (function) tandem_queue_actors == 0
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A run of {{ $labels.tandem_pool }}/{{ $labels.function }} has waited for {{ $value | humanizeDuration }}, and needs only a worker.
+            "tandem ps" says why.
+
       - alert: TandemQueueOnHold
         # When: Runs are on hold, and wait for an operator. The label `cause` says why.
         # Do: Cancel those that have run already, and then [release the others](history.md#runs-on-hold) with `tandem queue release`.

@@ -120,6 +120,29 @@ tests:
         exp_samples:
           - {labels: '{alertname="TandemQueueNotServed"}', value: 1}
 
+  - name: long waits, of which only one is for a worker of a pool that is there
+    interval: 1m
+    input_series:
+      - {series: 'tandem_queue_actors{job="t", instance="a", tandem_pool="m"}', values: 1x40}
+      - {series: 'tandem_queue_actors{job="t", instance="b", tandem_pool="m"}', values: 1x40}
+      - {series: 'tandem_queue_function_oldest_ready_age_seconds{job="t", instance="a", tandem_pool="m", function="slow"}', values: 0+60x30 0x9}
+      - {series: 'tandem_queue_function_oldest_ready_age_seconds{job="t", instance="b", tandem_pool="m", function="slow"}', values: 0+60x30 0x9}
+      - {series: 'tandem_queue_function_oldest_ready_age_seconds{job="t", instance="a", tandem_pool="m", function="busy"}', values: 840x40}
+      - {series: 'tandem_queue_function_oldest_age_seconds{job="t", instance="a", tandem_pool="m", function="paused"}', values: 9000+60x40}
+      - {series: 'tandem_queue_function_oldest_ready_age_seconds{job="t", instance="a", tandem_pool="m", function="paused"}', values: 0x40}
+      - {series: 'tandem_queue_function_oldest_ready_age_seconds{job="t", instance="a", tandem_pool="m", function="resumed"}', values: 0x18 9000x3 0x18}
+      - {series: 'tandem_queue_actors{job="t", instance="a", tandem_pool="gone"}', values: 0x40}
+      - {series: 'tandem_queue_function_oldest_ready_age_seconds{job="t", instance="a", tandem_pool="gone", function="slow"}', values: 0+60x40}
+    alert_rule_test:
+      - {alertname: TandemRunsWaitTooLong, eval_time: 20m}
+      - alertname: TandemRunsWaitTooLong
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {job: t, tandem_pool: m, function: slow, severity: warning}
+            exp_annotations:
+              summary: A run of m/slow has waited for 21m 0s, and needs only a worker. "tandem ps" says why.
+      - {alertname: TandemRunsWaitTooLong, eval_time: 31m}
+
   - name: a hold with its cause
     interval: 1m
     input_series:

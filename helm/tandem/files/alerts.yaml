@@ -115,6 +115,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} runs wait for {{ $labels.tandem_pool }}, but no node has that pool."
+      - alert: TandemRunsWaitTooLong
+        expr: |
+          max without (instance, pod) (
+            tandem_queue_function_oldest_ready_age_seconds > 15 * 60
+            unless ignoring (function) tandem_queue_actors == 0
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A run of {{ $labels.tandem_pool }}/{{ $labels.function }} has waited for {{ $value | humanizeDuration }}, and needs only a worker.
+            "tandem ps" says why.
       - alert: TandemQueueOnHold
         expr: >-
           max without (instance, pod) (

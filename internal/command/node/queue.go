@@ -29,21 +29,31 @@ get few runs, because theirs fail where those of other nodes do not. With -o wid
 counts the running runs whose nodes do not answer, and BEHIND the runs that these hold up.
 LATER counts the runs that are not due: they wait for a time, or for the end of other runs.
 
+--functions shows a row for each function of a pool, a Go actor or a kind of entities.
+OLDEST is how long its oldest due run has waited, and OLDEST-READY the same for the runs
+that need only a worker. If there are too many functions, _OTHER adds up the rest.
+
 Standard error says what needs an operator. It names silent nodes, and says when their
 runs will be settled. Through a gateway, the token needs the scope observe.
 "tandem runs --state queued" lists the runs themselves.`,
 		Example: `  tandem queue
+  tandem queue --functions
   tandem queue -o json | jq '.queues[] | select(.actors == 0 and .ready > 0) | .actor'`,
 		Args: cli.Args(),
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
+	byFunction := cmd.Flags().Bool("functions", false, "show a row for each function")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return c.withCluster(cmd, "node-queue", func(ctx context.Context, to remote.Cluster) error {
 			status, err := to.Queues(ctx)
 			if err != nil {
 				return err
 			}
-			if err := out.Print(cmd.OutOrStdout(), queueList{API: cli.API, Status: status}); err != nil {
+			list, err := listQueues(status, *byFunction)
+			if err != nil {
+				return err
+			}
+			if err := out.Print(cmd.OutOrStdout(), list); err != nil {
 				return err
 			}
 			for _, problem := range status.Problems() {
@@ -55,6 +65,19 @@ runs will be settled. Through a gateway, the token needs the scope observe.
 	}
 	cmd.AddCommand(releaseCommand())
 	return cmd
+}
+
+// listQueues returns status for printing. It fails if the functions are wanted and unknown, since an empty list would say
+// that nothing waits.
+func listQueues(status queue.Status, byFunction bool) (cli.Tabular, error) {
+	list := queueList{API: cli.API, Status: status}
+	switch {
+	case !byFunction:
+		return list, nil
+	case !status.CountsFunctions:
+		return nil, errNoFunctions
+	}
+	return functionQueueList(list), nil
 }
 
 // A queueList describes the queues, with the methods that package cli needs to print it.

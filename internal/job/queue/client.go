@@ -290,7 +290,12 @@ func (c *Client) status(ctx context.Context, r Request) (Status, error) {
 	status := *cmp.Or(a.Status, new(Status))
 	status.Queues = append([]Queue{}, status.Queues...) // JSON must show [] instead of null.
 	for i := range status.Queues {
-		status.Queues[i].Oldest = status.Queues[i].Oldest.UTC()
+		q := &status.Queues[i]
+		q.Oldest = q.Oldest.UTC()
+		for j := range q.Functions {
+			f := &q.Functions[j]
+			f.Oldest, f.OldestReady = f.Oldest.UTC(), f.OldestReady.UTC()
+		}
 	}
 	status.Hold.Since = status.Hold.Since.UTC()
 	for i := range status.Silent {

@@ -8,11 +8,10 @@ import (
 
 // Age returns how long the oldest run has waited, or zero if none waits.
 func (q *Queue) Age(now time.Time) time.Duration {
-	if q.Waiting == 0 || q.Oldest.IsZero() {
+	if q.Waiting == 0 {
 		return 0
 	}
-	// Oldest comes from another machine's clock, which may be ahead.
-	return max(0, now.Sub(q.Oldest))
+	return ageOf(q.Oldest, now)
 }
 
 // IsIdle reports whether there is nothing to say about q, except that runs are accepted for its name.

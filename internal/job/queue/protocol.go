@@ -373,6 +373,8 @@ type Status struct {
 	Schedules *FailingSchedules `json:"-" cbor:"21,keyasint,omitempty"` // Nil in a sample, and from release 0.5.0.
 
 	Suspect SuspectSchedules `json:"suspect_schedules,omitzero" cbor:"22,keyasint,omitzero" doc:"The schedules whose cron expressions need review."`
+
+	CountsFunctions bool `json:"counts_functions" cbor:"30,keyasint,omitempty" doc:"Whether the queues list their functions. Release 0.6.0 does not."`
 }
 
 // A Queue describes the queued runs of one name.
@@ -389,4 +391,6 @@ type Queue struct {
 	Unknown  int       `json:"unknown,omitempty" cbor:"16,keyasint,omitempty" doc:"Those of the running runs whose nodes do not answer."`
 	Behind   int       `json:"behind,omitempty" cbor:"17,keyasint,omitempty" doc:"Waiting runs that are not ready, because unknown runs occupy their groups or batches."`
 	Later    int       `json:"later,omitempty" cbor:"18,keyasint,omitempty" doc:"Waiting runs that are not due: they wait for a time, or for the end of other runs."`
+
+	Functions []FunctionQueue `json:"functions,omitempty" cbor:"30,keyasint,omitempty" doc:"The same runs by function. Idle functions are listed if a pool has declared them, or runs were queued for them."`
 }

@@ -156,7 +156,7 @@
 //
 // queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go
 // gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them.
-// hold_begin.go puts them on hold, and hold.go releases them. status.go and why.go describe the queue.
+// hold_begin.go puts them on hold, and hold.go releases them. status*.go and why.go describe the queue.
 // adds.go splits a message with several starts. chain.go finds the steps of a chain.
 // entities.go has what differs for the runs of entities.
 // deploy.go finds code that fits a run. earlier.go reads what earlier releases have stored.

@@ -175,7 +175,9 @@ func (s *queueState) adopt(e *store.Entry) {
 	// The queue gave the run to a node. It counts against the limit of its batch, and blocks its group, whose runs go
 	// one at a time.
 	case !e.IsWaiting():
-		s.order.Work(orderOf(e))
+		o := orderOf(e)
+		o.Endpoint = e.Record.Run.Endpoint // The request may be gone.
+		s.order.Work(o)
 		s.track(e)
 	// Waiting holds the request, without which no node could start the run.
 	case e.Waiting != nil:

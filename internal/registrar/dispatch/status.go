@@ -21,19 +21,14 @@ func (s *queueState) status(isSample bool) *queue.Status {
 	names := slices.Concat(s.pools.knownNames(), slices.Collect(maps.Keys(counts)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		c, oldest := counts[name], time.Time{}
-		// Oldest is an id, which has a timestamp.
-		if c.Waiting > c.NotDue {
-			oldest = identity.Born(c.Oldest)
-		}
-		actors := 0
+		c, actors := counts[name].Total(), 0
 		// Counting takes a search of the registry.
 		if !isSample {
 			actors = len(s.pools.actorsOf(name))
 		}
 		status.Queues = append(status.Queues, queue.Queue{
-			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.OnHold, Later: c.NotDue, Running: c.Working, Oldest: oldest,
-			Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
+			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.OnHold, Later: c.NotDue, Running: c.Working,
+			Oldest: bornIf(c.HasDue(), c.Oldest), Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
 		})
 	}
 	if status.Total().Held > 0 {
@@ -45,6 +40,7 @@ func (s *queueState) status(isSample bool) *queue.Status {
 	}
 	// Unknown runs are those whose nodes do not answer.
 	s.losses.addUnknown(status)
+	s.addFunctions(status, counts)
 	return status
 }
 

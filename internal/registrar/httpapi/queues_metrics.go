@@ -51,6 +51,15 @@ var (
 	metricQueueUnknown = gauge("tandem_queue_runs_unknown", "Running runs from the queue whose nodes do not answer.", labelPool)
 	metricQueueBehind  = gauge("tandem_queue_runs_behind", "Waiting runs whose groups or batches are held up by unknown runs.", labelPool)
 
+	metricFunctionWaiting = gauge("tandem_queue_function_runs_waiting", "Queued runs of a function that have not begun.", labelPool, "function")
+	metricFunctionReady   = gauge("tandem_queue_function_runs_ready", "Waiting runs of a function that need only a worker.", labelPool, "function")
+	metricFunctionLater   = gauge("tandem_queue_function_runs_later", "Waiting runs of a function that are not due.", labelPool, "function")
+	metricFunctionRunning = gauge("tandem_queue_function_runs_running", "Runs of a function from the queue that nodes have now.", labelPool, "function")
+	// Metric: How long the oldest run of a function has waited since it became due, even if it is not ready; 0 if none is due.
+	metricFunctionAge = gauge("tandem_queue_function_oldest_age_seconds", "How long the oldest due run of a function has waited; 0 if none is due.", labelPool, "function")
+	// Metric: The same for the runs that need only a worker. The [alert for long waits](monitoring.md#runs-that-wait-too-long) uses it.
+	metricFunctionReadyAge = gauge("tandem_queue_function_oldest_ready_age_seconds", "How long the oldest ready run of a function has waited; 0 if none is ready.", labelPool, "function")
+
 	metricUnknown      = gauge("tandem_runs_unknown", "Runs whose nodes do not answer, also those that were never queued.")
 	metricSilentRuns   = gauge("tandem_silent_node_runs", "Unknown runs of a node that does not answer.", labelSilent, labelSilentUUID)
 	metricSilentSettle = gauge("tandem_silent_node_settle_time_seconds", "When the last unknown run of that node becomes lost, in Unix time.", labelSilent, labelSilentUUID)
@@ -90,6 +99,7 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 		send(metricQueueFailing, float64(len(q.Failing)), q.Actor)
 		send(metricQueueUnknown, float64(q.Unknown), q.Actor)
 		send(metricQueueBehind, float64(q.Behind), q.Actor)
+		sendFunctions(send, &q)
 	}
 	send(metricUnknown, float64(s.Unknown))
 	for _, n := range s.Silent {
@@ -97,6 +107,20 @@ func (m *metrics) collectQueue(send func(d description, value float64, labels ..
 		name := strings.ToValidUTF8(n.Node.Name, "?")
 		send(metricSilentRuns, float64(n.Runs), name, n.Node.UUID.String())
 		send(metricSilentSettle, float64(n.SettlesAt.Unix()), name, n.Node.UUID.String())
+	}
+}
+
+// sendFunctions sends the runs of q by function. The dispatcher has bounded their number, and their names are valid
+// labels. One of release 0.6.0 lists none.
+func sendFunctions(send func(description, float64, ...string), q *queue.Queue) {
+	now := time.Now()
+	for _, f := range q.Functions {
+		send(metricFunctionWaiting, float64(f.Waiting), q.Actor, f.Function)
+		send(metricFunctionReady, float64(f.Ready), q.Actor, f.Function)
+		send(metricFunctionLater, float64(f.Later), q.Actor, f.Function)
+		send(metricFunctionRunning, float64(f.Running), q.Actor, f.Function)
+		send(metricFunctionAge, f.Age(now).Seconds(), q.Actor, f.Function)
+		send(metricFunctionReadyAge, f.ReadyAge(now).Seconds(), q.Actor, f.Function)
 	}
 }
 

@@ -58,6 +58,28 @@ func TestQueueMetrics_countRunsAlsoWithoutAPool(t *testing.T) {
 	})
 }
 
+func TestQueueMetrics_countFunctionsIfTheDispatcherDoes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		mail := queue.FunctionQueue{Function: "mail", Waiting: 9, Ready: 6, Later: 1, Running: 3, Oldest: time.Now().Add(-time.Minute), OldestReady: time.Now().Add(-time.Second)}
+		status := queue.Status{CountsFunctions: true, Queues: []queue.Queue{{Actor: "m", Waiting: 9, Functions: []queue.FunctionQueue{{Function: "idle"}, mail}}}}
+		ask := func(context.Context) (queue.Status, error) { return status, nil }
+		got := queueSeries(ask)
+		for _, want := range []string{
+			"runs_waiting[m mail] 9", "runs_ready[m mail] 6", "runs_later[m mail] 1", "runs_running[m mail] 3",
+			"oldest_age_seconds[m mail] 60", "oldest_ready_age_seconds[m mail] 1", "runs_waiting[m idle] 0", "oldest_ready_age_seconds[m idle] 0",
+		} {
+			if !slices.Contains(got, "tandem_queue_function_"+want) {
+				t.Errorf("%q lacks %s", got, want)
+			}
+		}
+		status = queue.Status{Queues: []queue.Queue{{Actor: "m", Waiting: 9}}}
+		if got := fmt.Sprint(queueSeries(ask)); strings.Contains(got, "tandem_queue_function_") {
+			t.Errorf("a dispatcher of release 0.6.0 gives %s", got)
+		}
+	})
+}
+
 func TestPools_doNotCountRunsThatAreNotDue(t *testing.T) {
 	t.Parallel()
 	if got := sumPools(nil, &queue.Queue{Waiting: 9, Later: 7}, time.Now()).Waiting; got != 2 {

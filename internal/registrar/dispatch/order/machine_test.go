@@ -169,12 +169,12 @@ func TestMachine_O1_O2_O3_O4_agreesWithAModel(t *testing.T) {
 				m.working[got] = want
 				delete(m.waiting, got)
 			}
-			if a, b := machine.Counts()["a"], machine.Counts()["b"]; a.Waiting+b.Waiting != len(m.waiting) || a.Working+b.Working != len(m.working) {
+			if a, b := machine.Counts()["a"].Total(), machine.Counts()["b"].Total(); a.Waiting+b.Waiting != len(m.waiting) || a.Working+b.Working != len(m.working) {
 				t.Fatalf("seed %d, step %d: counts %+v and %+v, want %d waiting and %d working", seed, step, a, b, len(m.waiting), len(m.working))
 			}
 		}
 		machine.ExtractOlder(id(1 << 30))
-		if got := machine.Counts()["a"]; got.Waiting != got.OnHold {
+		if got := machine.Counts()["a"].Total(); got.Waiting != got.OnHold {
 			t.Fatalf("seed %d: after all runs have expired, the count is %+v", seed, got)
 		}
 		machine.Extract(func(*Kind) bool { return true })

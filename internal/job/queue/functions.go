@@ -1,0 +1,54 @@
+package queue
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
+)
+
+// OtherFunctions is the name of the [FunctionQueue] that adds up the functions that have none of their own.
+const OtherFunctions = "_OTHER"
+
+// A FunctionQueue describes the queued runs of one function.
+type FunctionQueue struct {
+	Function    string    `json:"function" cbor:"1,keyasint" doc:"Its name. _OTHER adds up those that are not listed, because there are too many, or their names are too long or unprintable."`
+	Waiting     int       `json:"waiting" cbor:"2,keyasint,omitempty" doc:"Runs that have not begun."`
+	Ready       int       `json:"ready" cbor:"3,keyasint,omitempty" doc:"Those among them that need only a worker."`
+	Later       int       `json:"later" cbor:"4,keyasint,omitempty" doc:"Those that are not due: they wait for a time, or for the end of other runs."`
+	Held        int       `json:"held" cbor:"5,keyasint,omitempty" doc:"Those that are on hold, because they may have run already."`
+	Running     int       `json:"running" cbor:"6,keyasint,omitempty" doc:"Runs from the queue that nodes have now."`
+	Oldest      time.Time `json:"oldest,omitzero" cbor:"7,keyasint,omitzero" doc:"When the oldest waiting run was requested, or became due. Runs that are not due do not count."`
+	OldestReady time.Time `json:"oldest_ready,omitzero" cbor:"8,keyasint,omitzero" doc:"The same for the ready runs."`
+}
+
+// Age returns how long the oldest due run has waited, or zero if none is due.
+func (f *FunctionQueue) Age(now time.Time) time.Duration { return ageOf(f.Oldest, now) }
+
+// ReadyAge returns how long the oldest ready run has waited, or zero if none is ready.
+func (f *FunctionQueue) ReadyAge(now time.Time) time.Duration { return ageOf(f.OldestReady, now) }
+
+func ageOf(since, now time.Time) time.Duration {
+	if since.IsZero() {
+		return 0
+	}
+	// since comes from another machine's clock, which may be ahead.
+	return max(0, now.Sub(since))
+}
+
+// Function returns the queued runs for an endpoint of the actors with that name. An entity stands for all of its kind.
+// If isKnown is false, the caller must show no figure.
+func (s *Status) Function(actor, endpoint string) (f FunctionQueue, isKnown bool) {
+	actor, name := actorname.Queue(actor), spread.Function(endpoint)
+	isKnown = s.CountsFunctions
+	if i := slices.IndexFunc(s.Queues, func(q Queue) bool { return q.Actor == actor }); i >= 0 {
+		for _, f := range s.Queues[i].Functions {
+			if f.Function == name {
+				return f, true
+			}
+			isKnown = isKnown && f.Function != OtherFunctions
+		}
+	}
+	return FunctionQueue{Function: name}, isKnown
+}

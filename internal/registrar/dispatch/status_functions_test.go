@@ -1,0 +1,156 @@
+package dispatch
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// calling names the function in the record, too, as clients do.
+func calling(function string) option {
+	return func(a *queue.Add) { a.Waiting.Endpoint, a.Record.Run.Endpoint = function, function }
+}
+
+// bornNow gives a run an id with the time of the bubble. That of a new id may be later, because tests share the generator.
+func bornNow(a *queue.Add) {
+	now := store.FirstID(time.Now())
+	copy(a.Record.Run.ID[:6], now[:])
+}
+
+// counts checks the figures of a function.
+func (w *world) counts(actor string, want queue.FunctionQueue) {
+	w.Helper()
+	got, isKnown := w.status().Function(actor, want.Function)
+	if diff := cmp.Diff(want, got, cmpopts.EquateApproxTime(time.Millisecond)); diff != "" || !isKnown {
+		w.Errorf("%s/%s is known: %t (-want +got):\n%s", actor, want.Function, isKnown, diff)
+	}
+}
+
+// addEach queues n runs in one round, and gives them no chance to fail as typos.
+func (w *world) addEach(n int, options func(i int) []option) {
+	starts := make([]queue.Request, n)
+	for i := range starts {
+		starts[i] = start(append(options(i), checked)...)
+	}
+	w.round(starts...)
+}
+
+func TestFunctions_haveTheirOwnDepthAndAge(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job", "mail", "idle")
+		first := w.add(calling("job"), bornNow)
+		time.Sleep(time.Minute)
+		w.add(calling("mail"), withPlan(queue.Plan{Delay: time.Hour}))
+		second := w.add(calling("job"), bornNow)
+		time.Sleep(time.Minute)
+		mail := w.add(calling("mail"), by("bob"), bornNow)
+		w.counts("farm", queue.FunctionQueue{Function: "job", Waiting: 2, Ready: 2, Oldest: identity.Born(first), OldestReady: identity.Born(first)})
+		w.counts("farm", queue.FunctionQueue{Function: "mail", Waiting: 2, Ready: 1, Later: 1, Oldest: identity.Born(mail), OldestReady: identity.Born(mail)})
+		for _, r := range w.takes(a, first, second) {
+			w.put(w.report(r, journal.RunRunning))
+		}
+		w.counts("farm", queue.FunctionQueue{Function: "job", Running: 2})
+		w.newTerm()
+		w.counts("farm", queue.FunctionQueue{Function: "job", Running: 2})
+		if got := w.status().Queues[0].Functions; len(got) != 3 || got[0] != (queue.FunctionQueue{Function: "idle"}) {
+			w.Errorf("the functions are %+v, want all three that the pool has declared", got)
+		}
+	})
+}
+
+func TestFunctions_ageOfReadyRunsLeavesOutOtherWaits(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, batch := w.join("a", "job"), identity.New()
+		first := w.add(inGroup)
+		w.takes(a, first)
+		behind := w.add(inGroup, bornNow)
+		time.Sleep(time.Second)
+		w.add(after(first, queue.Plan{}))
+		w.add(withPlan(queue.Plan{Delay: time.Hour}))
+		w.add(inBatch(batch))
+		w.expect(0, &queue.BatchChange{ID: batch, Paused: new(true)})
+		want := queue.FunctionQueue{Function: "job", Waiting: 4, Later: 2, Running: 1, Oldest: identity.Born(behind)}
+		w.counts("farm", want)
+		time.Sleep(time.Second)
+		want.OldestReady = identity.Born(w.add(bornNow))
+		want.Waiting, want.Ready = 5, 1
+		w.counts("farm", want)
+	})
+}
+
+func TestFunctions_stayListedWhenTheirRunsAreGone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.ask(cancels(w.add(at("convert:exec"), checked)))
+		w.newTerm()
+		if got := w.status().Queues[0].Functions; !cmp.Equal(got, []queue.FunctionQueue{{Function: "convert"}}) {
+			w.Errorf("the functions are %+v, want an idle convert", got)
+		}
+	})
+}
+
+func TestFunctions_countAllEntitiesOfAKindTogether(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.addEach(200, func(i int) []option { return []option{forCart(fmt.Sprint(i))} })
+		s := w.status()
+		if len(s.Queues) != 2 || s.Queues[0].Actor != "entity:cart" || len(s.Queues[0].Functions) != 1 {
+			w.Fatalf("the queues are %+v, want farm and one for the kind", s.Queues)
+		}
+		if got, _ := s.Function("entity:cart:7", "job"); got.Waiting != 200 {
+			w.Errorf("got %+v, want the runs of all keys", got)
+		}
+	})
+}
+
+// A smallBus has the payload limit of a test.
+type smallBus struct {
+	journal.Bus
+	maxPayload int
+}
+
+func (b smallBus) MaxPayload() int { return b.maxPayload }
+
+func TestFunctions_areBoundedDespiteTypos(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const typos = maxFunctions + 200
+		w.join("a", "job", "unused")
+		w.add(forCart("a"), checked)
+		w.add(at("line\nbreak"), checked)
+		w.add(at(strings.Repeat("long", 100)), checked)
+		w.addEach(typos, func(i int) []option { return []option{at(fmt.Sprint("a-typo-", i))} })
+		for _, maxPayload := range []int{1 << 20, 8 << 10} {
+			w.cfg.Bus = smallBus{w.cfg.Bus, maxPayload}
+			s := w.status()
+			farm, waiting := s.Queues[1].Functions, 0
+			for _, f := range farm {
+				waiting += f.Waiting
+			}
+			rest, size := farm[len(farm)-1], len(queue.Marshal(s))
+			if len(farm) >= maxFunctions || size > maxPayload || waiting != typos+2 {
+				w.Errorf("%d rows in %d of %d bytes count %d runs, want %d", len(farm), size, maxPayload, waiting, typos+2)
+			}
+			if rest.Function != queue.OtherFunctions || rest.OldestReady.IsZero() {
+				w.Errorf("the last row is %+v, want the rest with its age", rest)
+			}
+			w.counts("farm", queue.FunctionQueue{Function: "unused"})
+			if f, _ := s.Function("entity:cart", "job"); f.Waiting != 1 {
+				w.Errorf("typos have displaced the function of another name: %+v", f)
+			}
+			if f, isKnown := s.Function("farm", "line\nbreak"); isKnown {
+				w.Errorf("a function without a row has the figures %+v", f)
+			}
+		}
+		w.cfg.Bus = smallBus{w.cfg.Bus, 400}
+		if f, isKnown := w.status().Function("farm", "job"); isKnown {
+			w.Errorf("an answer without room for functions has the figures %+v", f)
+		}
+	})
+}
