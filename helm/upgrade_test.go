@@ -2,6 +2,7 @@ package helm_test
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,17 +15,25 @@ import (
 // version of the chart and with that image.
 func installed(t *testing.T, replicas int, chart, image string) string {
 	t.Helper()
+	return kubeconfigWith(t, map[string]string{statefulSets + "tandem-registrar": fmt.Sprintf(
+		`{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "r", "labels": {"helm.sh/chart": "tandem-%s"}},
+		"spec": {"replicas": %d, "template": {"spec": {"containers": [{"image": %q}]}}}}`, chart, replicas, image)})
+}
+
+const statefulSets = "/apis/apps/v1/namespaces/default/statefulsets/"
+
+// kubeconfigWith returns a kubeconfig for a server that has only these objects, by their paths.
+func kubeconfigWith(t *testing.T, there map[string]string) string {
+	t.Helper()
 	answers := map[string]string{
-		"/version":      `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
-		"/api/v1":       `{"groupVersion": "v1", "resources": [{"name": "secrets", "namespaced": true, "kind": "Secret"}]}`,
+		"/version": `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
+		"/api/v1": `{"groupVersion": "v1", "resources": [{"name": "secrets", "namespaced": true, "kind": "Secret"},
+			{"name": "persistentvolumeclaims", "namespaced": true, "kind": "PersistentVolumeClaim"}]}`,
 		"/apis/apps/v1": `{"groupVersion": "apps/v1", "resources": [{"name": "statefulsets", "namespaced": true, "kind": "StatefulSet"}]}`,
 		"/api":          `{"versions": ["v1"]}`,
 		"/apis":         `{"groups": [{"name": "apps", "versions": [{"groupVersion": "apps/v1", "version": "v1"}]}]}`,
-
-		"/apis/apps/v1/namespaces/default/statefulsets/tandem-registrar": fmt.Sprintf(
-			`{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "r", "labels": {"helm.sh/chart": "tandem-%s"}},
-			"spec": {"replicas": %d, "template": {"spec": {"containers": [{"image": %q}]}}}}`, chart, replicas, image),
 	}
+	maps.Copy(answers, there)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if answers[r.URL.Path] == "" {

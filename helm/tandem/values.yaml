@@ -112,12 +112,13 @@ registrar:
   # A volume for each registrar. Without volumes or a database, the history and the queued runs outlast updates and
   # restarts of containers, but not the loss of all registrars' machines.
   persistence:
-    # Create the volumes. In an installed release that takes three steps, which `helm upgrade` prints. Servers always
+    # Create the volumes. In an installed release that takes some steps, which `helm upgrade` prints. Servers always
     # have them.
     enabled: false
-    # Size of each. Make it a little larger than history.size.
+    # Size of each. Make it a little larger than history.size. To raise it later, follow
+    # [these steps](../../docs/kubernetes.md#change-the-volumes).
     size: 3Gi
-    # Their storage class. If empty, the cluster's default.
+    # Their storage class. If empty, the cluster's default. Volumes that exist keep their class.
     storageClass: ""
   # URL at which users reach the dashboard, like `https://tandem.example.com`. It may have a path. Commands and gateways
   # begin their links to runs and batches with it. If empty, they have no links, unless the registrars are servers.
@@ -294,7 +295,8 @@ node:
   # How an update replaces pods. If empty, a Deployment stops old pods when their replacements are ready, and a
   # StatefulSet replaces them one by one.
   updateStrategy: {}
-  # Claims for volumes that outlive the pods of a StatefulSet. Mount them with extraVolumeMounts.
+  # Claims for volumes that outlive the pods of a StatefulSet. Mount them with extraVolumeMounts. A later change takes
+  # [some steps](../../docs/kubernetes.md#change-the-volumes).
   volumeClaimTemplates: []
   # Extra environment variables, as EnvVar objects. Pools inherit them, unless they set `inherit`. Variables that the
   # chart itself sets are rejected.

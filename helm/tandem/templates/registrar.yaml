@@ -15,10 +15,6 @@
 {{- $handover := include "tandem.handover" . }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- include "tandem.checkUpgrade" (list $ .) }}
-{{- if ne (empty .spec.volumeClaimTemplates) (not $volume.enabled) }}
-{{- $kubectl := printf "kubectl -n %s" $.Release.Namespace }}
-{{- fail (printf "registrar.persistence.enabled has changed, and Kubernetes cannot change the volumes of a StatefulSet. 1. Run `%s delete statefulset %s --cascade=orphan`, which leaves its pods running. 2. Repeat this upgrade, without --wait. 3. Run `%s delete pod %s-0`, wait until the new pod is ready, and go on with the next number." $kubectl $name $kubectl $name) }}
-{{- end }}
 {{- $most := add1 (mul 2 .spec.replicas) }}
 {{- if and (gt (int .spec.replicas) 0) (gt (int $.Values.registrar.replicas) (int $most)) }}
 {{- fail (printf "registrar.replicas=%v: the %v that run and the first new one would be no majority, so singletons could end; go to %v first" $.Values.registrar.replicas .spec.replicas $most) }}
