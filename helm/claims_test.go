@@ -76,7 +76,8 @@ func TestVolumes_changeIsRefusedWithItsSteps(t *testing.T) {
 	replace := func(pod string) string {
 		return kubectl + "delete pod " + pod + " --ignore-not-found\nuntil " + kubectl + "wait --for=condition=Ready pod/" + pod + "; do sleep 1; done"
 	}
-	a, b, stored := claim("a", `"1Gi"`, ""), claim("b", `"1Gi"`, ""), withClaims(3, "state")
+	a, b := claim("a", `"1Gi"`, ""), claim("b", `"1Gi"`, "")
+	stored := withClaims(3, "state")
 	for name, c := range map[string]struct {
 		running, values, says string
 		steps                 []string
@@ -91,7 +92,8 @@ func TestVolumes_changeIsRefusedWithItsSteps(t *testing.T) {
 		"empty class": {stored, nodeClaims(a, claim("b", `"1Gi"`, `,"storageClassName":""`)), `from unset to ""`, []string{nodes, repeat}},
 		"patched access mode": {
 			stored, `patches=[{"kind":"StatefulSet","metadata":{"name":"tandem-registrar"},"spec":{"volumeClaimTemplates":[` + strings.Replace(claim("state", `"1Gi"`, ""), "Once", "OncePod", 1) + `]}}]`,
-			"to ReadWriteOncePod", []string{registrars, repeat},
+			"to ReadWriteOncePod",
+			[]string{registrars, repeat},
 		},
 		"order, with an autoscaler": {stored, "node.autoscaling.enabled=true," + nodeClaims(b, a), "order a, b", []string{nodes, repeat, kubectl + "scale statefulset tandem-node --replicas=2"}},
 		"further claim":             {stored, nodeClaims(a, b, claim("c", `"1Gi"`, "")), "c is new", []string{nodes, repeat, replace("tandem-node-0"), replace("tandem-node-1")}},

@@ -108,7 +108,9 @@ func scraped(all map[string]object) map[podPort]bool {
 // Each row publishes its ports, for all or only for the namespace "edge".
 func TestMonitoring_admitsPrometheusAndChangesNothingElse(t *testing.T) {
 	t.Parallel()
-	registrar, gateway, app := podPort{"StatefulSet/tandem-registrar", 8400}, podPort{"Deployment/tandem-node", 8080}, podPort{"Deployment/tandem-node-app", 8080}
+	registrar := podPort{"StatefulSet/tandem-registrar", 8400}
+	gateway := podPort{"Deployment/tandem-node", 8080}
+	app := podPort{"Deployment/tandem-node-app", 8080}
 	ways := map[string]string{
 		"none":         `{}`,
 		"Ingress":      `{"ingress":{"enabled":true,"hosts":["HOST"]}}`,
