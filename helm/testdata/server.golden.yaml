@@ -781,6 +781,12 @@ spec:
     - port: http-plain
       path: /metrics
       authorization: {credentials: {name: tandem-keys, key: metrics-token}}
+    - port: http
+      path: /gateway/metrics
+      authorization: {credentials: {name: tandem-keys, key: metrics-token}}
+      scheme: https
+      tlsConfig: {ca: {secret: {name: tandem-keys, key: ca.crt}}, serverName: tandem-registrar}
+      relabelings: [{action: replace, targetLabel: endpoint, replacement: gateway}] # Otherwise both pages would have one series up.
 ---
 # Source: tandem/templates/tests/context.yaml
 # `helm test` asks the registrars whether all is well. Then it joins the cluster as a node, opens a context with an actor

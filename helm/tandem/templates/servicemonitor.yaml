@@ -16,12 +16,18 @@ spec:
       {{- include "tandem.selectorLabels" $ | nindent 6 }}
       tandem-metrics: "true"
   endpoints:
+    {{- $pages := include "tandem.scraped" $ | fromJsonArray }}
+    {{- range $pages }}
+    {{- if and $.Values.server.enabled (eq .pods "registrar") }}{{/* The node and the gateway of a server have a page of their own. */}}
+    {{- $pages = append $pages (merge (dict "prefix" "/gateway") .) }}
+    {{- end }}
+    {{- end }}
     {{- $seen := dict }}{{/* One endpoint covers the ports of that name in all services. */}}
-    {{- range include "tandem.scraped" $ | fromJsonArray }}
-    {{- if not (hasKey $seen .name) }}
-    {{- $_ := set $seen .name true }}
+    {{- range $pages }}
+    {{- if not (hasKey $seen (print .name .prefix)) }}
+    {{- $_ := set $seen (print .name .prefix) true }}
     - port: {{ .name }}
-      path: /metrics
+      path: {{ default "" .prefix }}/metrics
       {{- if .token }}
       authorization: {credentials: {name: {{ include "tandem.keys" $ }}, key: metrics-token}}
       {{- end }}
@@ -31,6 +37,9 @@ spec:
       {{- end }}
       {{- with $.Values.serviceMonitor.interval }}
       interval: {{ . }}
+      {{- end }}
+      {{- if .prefix }}
+      relabelings: [{action: replace, targetLabel: endpoint, replacement: gateway}] # Otherwise both pages would have one series up.
       {{- end }}
     {{- end }}
     {{- end }}
