@@ -41,7 +41,8 @@ func TestNode_isMeasured(t *testing.T) {
 				return s.Name == name && s.Service == "node" && s.Value > 0 && (key == "" || s.Attributes[key] == value)
 			})
 		}
-		return has("tandem.task.duration", "tandem.actor.kind", "sort") && has("tandem.task.duration", "tandem.task.outcome", "canceled") &&
+		hasQueue := slices.ContainsFunc(all, func(s otlpsink.Series) bool { return s.Name == "tandem.queue.dispatcher" && s.Service == "registrar" })
+		return hasQueue && has("tandem.task.duration", "tandem.actor.kind", "sort") && has("tandem.task.duration", "tandem.task.outcome", "canceled") &&
 			has("tandem.context.open.duration", "tandem.task.outcome", "ok") && has("tandem.stream.messages", "tandem.stream.direction", "sent") &&
 			has("tandem.worker.kill.duration", "", "") && has("tandem.worker.jobs", "tandem.job.result", "accepted") && has("go.goroutine.count", "", "")
 	})

@@ -61,7 +61,8 @@ type Config struct {
 
 	// Node has the Owner, Kinds, Logger and so on of the server's node. Its Name names the server, whose node is called
 	// NAME-server. If empty, it is the name of the last start, else that of the host, with the port of Listen if that is set.
-	// If OpenTimeout is zero, calls wait for an endpoint to start as long as those of a gateway.
+	// If OpenTimeout is zero, calls wait for an endpoint to start as long as those of a gateway. Its MeterProvider also gets
+	// the metrics of the queue and the registrar.
 	//
 	// [Start] refuses Join, Token, Keys, Credentials, Peer, Bus, Control, StateDir and another Realm than the default.
 	Node cluster.Config

@@ -29,6 +29,8 @@ func TestMain(m *testing.M) {
 	switch os.Getenv("TEST_MAIN") {
 	case "server":
 		server.Main(server.FromEnv(), setup)
+	case "measured":
+		server.Main(server.FromEnv(), setupWithMetrics)
 	case "shop":
 		shopMain()
 	case "service":

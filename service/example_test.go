@@ -8,6 +8,9 @@ import (
 	"net/http"
 	"os"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/service"
 )
@@ -56,6 +59,15 @@ func ExampleDefer() {
 	}
 	service.Main(cluster.FromEnv(), func(ctx context.Context, _ *cluster.Node) error {
 		service.Defer(ctx, func(context.Context) error { return db.Close() })
+		return nil
+	})
+}
+
+func ExampleMetrics() {
+	orders := promauto.NewCounter(prometheus.CounterOpts{Name: "shop_orders_total", Help: "Orders that were placed."})
+	service.Main(cluster.FromEnv(), func(ctx context.Context, _ *cluster.Node) error {
+		service.Metrics(ctx, prometheus.DefaultGatherer)
+		orders.Inc()
 		return nil
 	})
 }

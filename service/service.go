@@ -53,6 +53,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/program"
 )
@@ -104,6 +106,17 @@ func Go(ctx context.Context, task func(ctx context.Context) error) {
 // Defer panics unless ctx comes from the setup of [Main] or of server.Main.
 func Defer(ctx context.Context, cleanup func(ctx context.Context) error) {
 	if err := program.Defer(ctx, cleanup); err != nil {
+		panic(err)
+	}
+}
+
+// Metrics adds the metrics of a Prometheus registry, such as [prometheus.DefaultGatherer], to /metrics and to what is sent
+// to a collector. Those made with [go.opentelemetry.io/otel.Meter] are there without it. If a name on the page clashes
+// with one of Tandem, or a collector of the registry fails, only that metric is left out, and the log says so.
+//
+// Metrics panics unless ctx comes from the setup of [Main] or of server.Main, and if the Config has a MeterProvider.
+func Metrics(ctx context.Context, registry prometheus.Gatherer) {
+	if err := program.Metrics(ctx, registry); err != nil {
 		panic(err)
 	}
 }

@@ -5,6 +5,9 @@ import "go.opentelemetry.io/otel/attribute"
 // Instrumentation is the name of the tracer, meter and logger of this module.
 const Instrumentation = "github.com/tandem-actors/tandem"
 
+// RegistrarInstrumentation is the name of the meter of a registrar, which also has the metrics of the queue.
+const RegistrarInstrumentation = "github.com/tandem-actors/tandem/registrar"
+
 // Names of spans, each with its span kind. Ids go into attributes, so that there are few distinct names.
 const (
 	SpanRun             = "run"              // + actor/endpoint, see [RunSpan]; SERVER
@@ -42,7 +45,7 @@ const (
 	MetricDisconnected      = "tandem.nats.disconnected"  // {node} without a connection to NATS
 	MetricCertificateExpiry = "tandem.certificate.expiry" // s since 1970; only nodes and registrars with TLS
 
-	// MetricRegistryEntries and the next two are metrics of a registrar, which serves them as text.
+	// MetricRegistryEntries and the next two are metrics of a registrar.
 	MetricRegistryEntries = "tandem.registry.entries"   // {entry}: state
 	MetricEvictions       = "tandem.registry.evictions" // {entry}
 	MetricMembers         = "tandem.gossip.members"     // {registrar}: state

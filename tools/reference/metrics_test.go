@@ -127,7 +127,7 @@ func (f *sourceFile) nodeMetric(call *ast.CallExpr) (m sourceMetric) {
 
 var prometheusKind = regexp.MustCompile(`counter|gauge|histogram`)
 
-// registrarMetric reads a call of gauge or counter, or of a constructor of Prometheus, which takes options.
+// registrarMetric reads a call of gauge, counter or histogram.
 func (f *sourceFile) registrarMetric(call *ast.CallExpr) (m sourceMetric) {
 	m.kind = prometheusKind.FindString(strings.ToLower(calleeName(call)))
 	if m.kind == "" {
@@ -135,18 +135,7 @@ func (f *sourceFile) registrarMetric(call *ast.CallExpr) (m sourceMetric) {
 	}
 	var texts []string // The name, the description and the labels.
 	for _, arg := range call.Args {
-		list, ok := arg.(*ast.CompositeLit)
-		if !ok {
-			texts = append(texts, f.prometheusText(arg))
-			continue
-		}
-		for _, e := range list.Elts {
-			if field, ok := e.(*ast.KeyValueExpr); !ok {
-				texts = append(texts, f.prometheusText(e))
-			} else if isIdent(field.Key, "Name") || isIdent(field.Key, "Help") {
-				texts = append(texts, f.prometheusText(field.Value))
-			}
-		}
+		texts = append(texts, f.prometheusText(arg))
 	}
 	if len(texts) > 0 {
 		m.name = texts[0]

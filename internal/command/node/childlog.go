@@ -156,8 +156,8 @@ func registrarCommand() *cobra.Command {
 			}
 			cfg.Ready = answerWith[daemon.Ready](answer)
 			cfg.Logger = logging.New(cmd.ErrOrStderr(), 0)
-			// The queue and the dashboard add spans to the traces of cancels.
-			flush := otelsetup.StartTraces(cmd.Context(), "registrar")
+			// The registrar has metrics, and its queue and dashboard add spans to the traces of cancels.
+			flush := otelsetup.StartBeside(cmd.Context(), "registrar")
 			defer flush(cmd.Context())
 			return explainRegistrar(daemon.Registrar(cmd.Context(), localRegistrar(cfg)))
 		},

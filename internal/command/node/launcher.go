@@ -135,7 +135,7 @@ func (l *Launcher) Run(ctx context.Context, stderr io.Writer, run func(context.C
 		}
 		defer shutdown(ctx)
 		cfg.Metrics = page
-		otelsetup.ReportStart()
+		otelsetup.ReportStart(nil)
 	}
 	cfg.Logger = otelsetup.Logger(log)
 	reloads.tools.Replace(l.offered, cfg.Pools, cfg.Logger)

@@ -19,7 +19,6 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/propagation"
 	sdklog "go.opentelemetry.io/otel/sdk/log"
-	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
@@ -62,12 +61,12 @@ func StartPaged(ctx context.Context, service string, log *slog.Logger, paged boo
 	return start(ctx, log, Program{Name: service, IsPaged: paged}, attrs)
 }
 
-// StartTraces is [Start] for a process that runs beside a node with the same environment. It exports only spans, because
-// the node needs the port for metrics, and it leaves all warnings to the node.
-func StartTraces(ctx context.Context, service string) (shutdown func(context.Context)) {
+// StartBeside is [Start] for a process that runs beside a node with the same environment. It leaves the port for metrics,
+// the log and all warnings to the node.
+func StartBeside(ctx context.Context, service string) (shutdown func(context.Context)) {
 	log := slog.New(slog.DiscardHandler)
 	otel.SetErrorHandler(&losses{log: log})
-	_, shutdown, _ = start(ctx, log, Program{Name: service, HasMetrics: true, HasLogs: true}, nil)
+	_, shutdown, _ = start(ctx, log, Program{Name: service, HasLogs: true, isBesideNode: true}, nil)
 	return shutdown
 }
 
@@ -77,6 +76,10 @@ type Program struct {
 	IsPaged       bool
 	// These say that it has a provider of its own for a signal, which stays.
 	HasTraces, HasMetrics, HasLogs bool
+	// Registries has further metrics for the page and the exporters. It may be nil.
+	Registries *Registries
+
+	isBesideNode bool
 }
 
 // StartProgram is [StartPaged] for a user's program.
@@ -124,7 +127,7 @@ func start(ctx context.Context, log *slog.Logger, own Program, attrs []attribute
 // providers holds the providers that the environment asks for. The others are nil.
 type providers struct {
 	traces  *sdktrace.TracerProvider
-	metrics *sdkmetric.MeterProvider
+	metrics *meters
 	page    http.Handler // serves the metrics to Prometheus
 	logs    *sdklog.LoggerProvider
 }

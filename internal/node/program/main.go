@@ -34,6 +34,8 @@ type Program struct {
 	RunNode func(ctx context.Context, cfg runner.Config) error
 	// IsServer says that the node has a gateway, which serves metrics.
 	IsServer bool
+
+	registries *otelsetup.Registries // nil if the program has a MeterProvider of its own
 }
 
 // Main runs p until a signal or an operator stops it, and ends the process.
@@ -57,8 +59,11 @@ func (p Program) runProcess() error {
 		return err
 	}
 	log := cmp.Or(p.Node.Logger, logging.New(os.Stderr, env.level))
+	if p.Node.MeterProvider == nil {
+		p.registries = new(otelsetup.Registries)
+	}
 	page, flush, err := otelsetup.StartProgram(context.Background(), log, otelsetup.Program{
-		Name: filepath.Base(os.Args[0]), Version: version(), IsPaged: env.probes != "" || p.IsServer,
+		Name: filepath.Base(os.Args[0]), Version: version(), IsPaged: env.probes != "" || p.IsServer, Registries: p.registries,
 		HasTraces: p.Node.TracerProvider != nil, HasMetrics: p.Node.MeterProvider != nil, HasLogs: p.Node.Logger != nil,
 	})
 	if err != nil {
@@ -70,7 +75,7 @@ func (p Program) runProcess() error {
 		slog.SetDefault(p.Node.Logger)
 	}
 	cluster.RunChild(p.Node) // A child handles signals by itself, and must not take the port of the probes.
-	otelsetup.ReportStart()
+	otelsetup.ReportStart(p.Node.MeterProvider)
 	WarnOfIgnored(p.Node.Logger, os.Getenv, p.IsServer)
 	// The Config has these secrets, and the program's child processes must not inherit them.
 	if err := errors.Join(os.Unsetenv("TANDEM_JOIN_TOKEN"), os.Unsetenv("TANDEM_DATABASE"), nodeenv.WithholdSecret()); err != nil {

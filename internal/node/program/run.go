@@ -30,6 +30,7 @@ func (p Program) run(ctx context.Context, cfg runner.Config, probesAddr string) 
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	s := newSources(cfg.Logger, stop)
+	s.registries = p.registries
 	defer s.endLife(runner.ErrStopping)
 
 	var node *cluster.Node // It is read only after Reload has returned.

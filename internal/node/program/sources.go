@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/stopping"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 )
 
 // sources are the HTTP servers and tasks that bring work to a service. They end before its node drains, but for the tasks
@@ -23,6 +24,8 @@ type sources struct {
 	stopNode context.CancelCauseFunc
 	isSetUp  chan struct{} // closed when the setup has succeeded
 	changed  chan struct{} // gets a token when a task ends, or the count of its singletons changes
+
+	registries *otelsetup.Registries // for service.Metrics
 
 	// These end in this order: tasks are canceled, open requests are cut off, and the ctx of the setup is done.
 	accepting, finishing, life          context.Context

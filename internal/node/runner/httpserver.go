@@ -32,12 +32,16 @@ type httpServer struct {
 // gatewayConfig returns the settings that the node's gateway shares with the one for its jobs.
 func (n *Node) gatewayConfig() gateway.Config {
 	c := &n.cfg
-	return gateway.Config{
+	cfg := gateway.Config{
 		MaxBody: int64(c.MaxMessage), MaxMemory: int64(c.HTTPMemory), MemoryLimit: memlimit.Get(),
 		OwnerRequests: c.OwnerRequests, OwnerMemory: int64(c.OwnerMemory), LocalOwners: c.HasLocalOwners,
 		Insecure: c.Insecure, Origins: c.Origins, Open: c.OpenRoutes, Hold: c.Hold,
 		Values: &n.values, Fitness: c.Fitness, Logger: n.log,
 	}
+	if c.Program != nil {
+		cfg.Meters = c.Program.MeterProvider
+	}
+	return cfg
 }
 
 // startHTTP serves the node's HTTP API, if it has one, until the result is closed.

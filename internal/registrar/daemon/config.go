@@ -7,6 +7,8 @@ import (
 	"os"
 	"time"
 
+	"go.opentelemetry.io/otel/metric"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
@@ -124,6 +126,8 @@ type Config struct {
 	Actions bool
 	// Version is shown in the description of the HTTP API.
 	Version string
+	// Meters gets the registrar's metrics. If nil, the global provider of OpenTelemetry does.
+	Meters metric.MeterProvider
 	// Logger gets messages for operators. If nil, nothing is logged.
 	Logger *slog.Logger
 }

@@ -243,7 +243,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
 		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServerFunc(),
-		Servers: serverAdmin{r}, StoreMeter: r.storeMeter, Outcomes: r.outcomes, FailingFunctions: r.history.FailingFunctions,
+		Servers: serverAdmin{r}, Meters: r.cfg.Meters, StoreMeter: r.storeMeter, Outcomes: r.outcomes, FailingFunctions: r.history.FailingFunctions,
 	})
 	// The following services answer requests over NATS.
 	if err := errors.Join(r.serveCheckups(ctx), r.serveBatches(), weblink.Serve(r.data, r.cfg.Realm, links)); err != nil {
@@ -315,7 +315,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	if err := r.dialData(ctx, url, natsapi.Name+" "+r.cfg.Name); err != nil {
 		return err
 	}
-	r.storeMeter, r.outcomes = httpapi.NewStoreMeter(), outcomes.NewMeter()
+	r.storeMeter, r.outcomes = httpapi.NewStoreMeter(r.cfg.Meters), outcomes.NewMeter()
 	if err := r.startHistory(); err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ var (
 
 // collectOutcomes sends the counts of ended runs, and the functions that keep failing. Outcomes without runs are sent as
 // zero, because increase() misses the first sample of a series.
-func (m *metrics) collectOutcomes(send func(description, float64, ...string)) {
+func (m *metrics) collectOutcomes(ctx context.Context, send func(description, float64, ...string)) {
 	cfg := &m.server.cfg
 	if cfg.Outcomes == nil {
 		return
@@ -39,7 +39,7 @@ func (m *metrics) collectOutcomes(send func(description, float64, ...string)) {
 			send(metricRunsEnded, float64(counts[i]), key.Pool, key.Name, key.Machine, state)
 		}
 	}
-	ctx, stop := context.WithTimeout(context.Background(), scrapeWait)
+	ctx, stop := context.WithTimeout(ctx, scrapeWait)
 	defer stop()
 	failing, err := cfg.FailingFunctions(ctx)
 	if err != nil {
@@ -67,11 +67,11 @@ func sendSchedules(send func(description, float64, ...string), failing *queue.Fa
 }
 
 // collectMachines sends the machines that have vanished.
-func (m *metrics) collectMachines(send func(description, float64, ...string)) {
+func (m *metrics) collectMachines(ctx context.Context, send func(description, float64, ...string)) {
 	if m.server.cfg.Machines == nil {
 		return
 	}
-	ctx, stop := context.WithTimeout(context.Background(), scrapeWait)
+	ctx, stop := context.WithTimeout(ctx, scrapeWait)
 	defer stop()
 	all, incomplete := m.server.cfg.Machines.List(ctx)
 	if incomplete != nil {

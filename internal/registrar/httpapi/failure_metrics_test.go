@@ -43,6 +43,6 @@ func TestFailureMetrics_haveNoTotalThatIsUnknown(t *testing.T) {
 	fail := func(context.Context) ([]outcomes.Function, error) { return nil, context.DeadlineExceeded }
 	m := &metrics{server: &Server{cfg: Config{Outcomes: outcomes.NewMeter(), FailingFunctions: fail}}}
 	send := func(d description, _ float64, _ ...string) { t.Errorf("the scrape has %v", d) }
-	m.collectOutcomes(send)
+	m.collectOutcomes(t.Context(), send)
 	sendSchedules(send, nil)
 }

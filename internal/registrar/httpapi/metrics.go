@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -16,22 +18,26 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// metrics are the metrics of /metrics. Series that name a node are limited in number and expire, since there would
-// otherwise be one for each node that ever existed.
+// metrics are the metrics of a registrar. Each is declared once, by gauge or counter, and read by collect: here for
+// /metrics, and in export_metrics.go for OpenTelemetry. Series that name a node are limited in number and expire, since
+// there would otherwise be one for each node that ever existed.
 type metrics struct {
-	server   *Server
-	requests *prometheus.CounterVec
-	handler  http.Handler
+	server  *Server
+	handler http.Handler
+
+	mu       sync.Mutex           // Guards requests.
+	requests map[[2]string]uint64 // By the labels of metricRequests.
 }
 
-// newMetrics returns the metrics of the server, the Go runtime and the process, in a registry of their own. Its handler
-// serves up to four scrapes at once, and refuses any more.
+// newMetrics returns the metrics of the server. Its page also has those of the Go runtime and the process. It serves up
+// to four scrapes at once, and refuses any more.
 func newMetrics(of *Server) *metrics {
-	m := &metrics{server: of, requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "tandem_http_requests_total", Help: "HTTP requests, by route and status code. Code 499 counts requests whose clients disconnected.",
-	}, []string{"route", "code"})}
+	m := &metrics{server: of, requests: make(map[[2]string]uint64)}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(m, m.requests, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(m, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if of.cfg.StoreMeter != nil {
+		registry.MustRegister(of.cfg.StoreMeter.commits)
+	}
 	m.handler = promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
 	return m
 }
@@ -39,21 +45,41 @@ func newMetrics(of *Server) *metrics {
 // count counts a response. It labels by route pattern, not by path, to keep the number of series small.
 func (m *metrics) count(r *http.Request, code int) {
 	_, route, _ := strings.Cut(r.Pattern, " ")
-	m.requests.WithLabelValues(cmp.Or(route, "other"), strconv.Itoa(code)).Inc()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.requests[[2]string{cmp.Or(route, "other"), strconv.Itoa(code)}]++
 }
 
-// A description is one metric of a registrar.
+// countedRequests returns a copy of the counts of responses.
+func (m *metrics) countedRequests() map[[2]string]uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return maps.Clone(m.requests)
+}
+
+// A description is one metric of a registrar. Its name is the one in Prometheus.
 type description struct {
 	*prometheus.Desc
-	kind prometheus.ValueType
+	kind       prometheus.ValueType
+	name, help string
+	labels     []string
+}
+
+// declared has all metrics but the histogram of the store. It is complete once the variables of the package are set.
+var declared []description
+
+func declare(kind prometheus.ValueType, name, help string, labels []string) description {
+	d := description{prometheus.NewDesc(name, help, labels, nil), kind, name, help, labels}
+	declared = append(declared, d)
+	return d
 }
 
 func gauge(name, help string, labels ...string) description {
-	return description{prometheus.NewDesc(name, help, labels, nil), prometheus.GaugeValue}
+	return declare(prometheus.GaugeValue, name, help, labels)
 }
 
 func counter(name, help string, labels ...string) description {
-	return description{prometheus.NewDesc(name, help, labels, nil), prometheus.CounterValue}
+	return declare(prometheus.CounterValue, name, help, labels)
 }
 
 // textName returns a name of package telemetry as Prometheus writes it.
@@ -78,6 +104,7 @@ var (
 	metricExpiry   = gauge(textName(telemetry.MetricCertificateExpiry)+"_seconds", "When the certificate or one of its authorities expires, in Unix time.")
 	metricWatchers = gauge("tandem_registrar_watchers", "Open streams.")
 	metricWaiters  = gauge("tandem_registrar_waiters", "Queries that wait for a change.")
+	metricRequests = counter("tandem_http_requests_total", "HTTP requests, by route and status code. Code 499 counts requests whose clients disconnected.", "route", "code")
 
 	metricHistoryBytes   = gauge("tandem_history_size_bytes", "Bytes of the history's file that are in use.")
 	metricHistoryOldest  = gauge("tandem_history_oldest_seconds", "How far back the history reaches, in Unix time.")
@@ -97,11 +124,15 @@ var (
 // Describe sends nothing, which makes this an unchecked collector for Prometheus.
 func (*metrics) Describe(chan<- *prometheus.Desc) {}
 
-// Collect sends the registrar's current metrics to Prometheus. Parts that are not configured have none.
+// Collect sends the registrar's current metrics to Prometheus.
 func (m *metrics) Collect(out chan<- prometheus.Metric) {
-	send := func(d description, value float64, labels ...string) {
+	m.collect(context.Background(), func(d description, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d.Desc, d.kind, value, labels...)
-	}
+	})
+}
+
+// collect calls send for each series, from several goroutines. Parts that are not configured have none.
+func (m *metrics) collect(ctx context.Context, send func(d description, value float64, labels ...string)) {
 	s := m.server.cfg.Registrar.Status()
 	nodes, entries := make(map[discovery.State]int), make(map[discovery.State]int)
 	records := m.server.cfg.Registrar.Nodes()
@@ -158,11 +189,14 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	}
 	// These may each wait for the store.
 	var reading sync.WaitGroup
-	reading.Go(func() { m.collectOutcomes(send) })
-	reading.Go(func() { m.collectMachines(send) })
-	m.collectQueue(send)
+	reading.Go(func() { m.collectOutcomes(ctx, send) })
+	reading.Go(func() { m.collectMachines(ctx, send) })
+	m.collectQueue(ctx, send)
 	reading.Wait()
-	m.collectStore(out, send)
+	m.collectStore(send)
+	for labels, n := range m.countedRequests() {
+		send(metricRequests, float64(n), labels[:]...)
+	}
 	send(metricWatchers, float64(len(m.server.streamSlots)))
 	send(metricWaiters, float64(len(m.server.waitSlots)))
 }

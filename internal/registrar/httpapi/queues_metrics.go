@@ -70,8 +70,8 @@ var (
 // Of the waiting runs, Ready ones need only a worker, Later ones are not due, Held ones
 // need an operator's approval, and Behind ones wait for runs on nodes that do not answer. SettlesAt is when the last
 // run of such a node counts as lost. Failing lists the nodes on which runs fail unusually often.
-func (m *metrics) collectQueue(send func(d description, value float64, labels ...string)) {
-	s, err := m.server.queue.status(context.Background(), scrapeWait)
+func (m *metrics) collectQueue(ctx context.Context, send func(d description, value float64, labels ...string)) {
+	s, err := m.server.queue.status(ctx, scrapeWait)
 	if errors.Is(err, queue.ErrNoQueue) {
 		return
 	}

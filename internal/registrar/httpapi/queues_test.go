@@ -21,7 +21,7 @@ import (
 func queueSeries(ask func(context.Context) (queue.Status, error)) (series []string) {
 	m := &metrics{server: &Server{queue: newQueueAsker(ask)}}
 	defer m.server.queue.close()
-	m.collectQueue(func(d description, value float64, labels ...string) {
+	m.collectQueue(context.Background(), func(d description, value float64, labels ...string) {
 		series = append(series, fmt.Sprint(strings.Split(d.String(), `"`)[1], labels, " ", value))
 	})
 	return series

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/metric"
+
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -110,6 +112,8 @@ type Config struct {
 	// Servers has the list of servers, and StoreMeter metrics of their store. Both may be nil, but the second needs the first.
 	Servers    ServerAdmin
 	StoreMeter *StoreMeter
+	// Meters gets the metrics of /metrics, but for those of the process. If nil, the global provider of OpenTelemetry does.
+	Meters metric.MeterProvider
 	// Outcomes has the counts of ended runs, and FailingFunctions is that of the history. Both are set, or neither.
 	Outcomes         *outcomes.Meter
 	FailingFunctions func(context.Context) ([]outcomes.Function, error)
@@ -177,6 +181,7 @@ type Server struct {
 	queue        *queueAsker
 	pools        *poolWatch
 	metrics      *metrics
+	stopExport   func(context.Context)
 	streamSlots  chan struct{} // semaphore for streams; a request is refused if it is full
 	waitSlots    chan struct{} // semaphore for blocking queries
 	probes       chan struct{} // semaphore for requests that probe ports
@@ -213,6 +218,7 @@ func NewServer(cfg Config) *Server {
 	s.ui = s.dashboard()
 	// Other parts of this process serve their routes on the same port.
 	s.web = web.NewServer(web.Beside(s.handler(), s.cfg.Beside...), s.cfg.Logger)
+	s.stopExport = s.metrics.export()
 	return s
 }
 
@@ -222,7 +228,10 @@ func (s *Server) Serve(l net.Listener) error { return s.web.Serve(l) }
 // Close stops accepting requests, ends all streams, and waits for running requests. When ctx is
 // done, it cuts off the rest. It may be called twice.
 func (s *Server) Close(ctx context.Context) error {
-	s.stop.Do(func() { close(s.stopping) })
+	s.stop.Do(func() {
+		s.stopExport(ctx)
+		close(s.stopping)
+	})
 	s.pools.stop()
 	// Wait for the goroutines that sample pools and follow the registry.
 	s.wg.Wait()

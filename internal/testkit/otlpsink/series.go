@@ -17,6 +17,7 @@ type Series struct {
 	Attributes map[string]any
 	// Value is the value of a counter or gauge, or the number of measurements of a histogram.
 	Value       float64
+	IsCounter   bool
 	Exponential bool     // It is an exponential histogram.
 	Exemplars   []string // Ids of traces that were measured.
 
@@ -54,7 +55,7 @@ func keepSeries(series map[string]Series, from []*metrics.ResourceMetrics) {
 				keep := func(attrs []*common.KeyValue, value float64, exemplars []*metrics.Exemplar) {
 					s := Series{
 						Name: m.GetName(), Unit: m.GetUnit(), Attributes: attributes(attrs),
-						Exponential: m.GetExponentialHistogram() != nil, Service: service, Instance: instance,
+						IsCounter: m.GetSum().GetIsMonotonic(), Exponential: m.GetExponentialHistogram() != nil, Service: service, Instance: instance,
 					}
 					key := s.String()
 					s.Value = value
@@ -85,6 +86,9 @@ func points(m *metrics.Metric, keep func([]*common.KeyValue, float64, []*metrics
 	}
 	for _, p := range m.GetHistogram().GetDataPoints() {
 		keep(p.GetAttributes(), float64(p.GetCount()), p.GetExemplars())
+	}
+	for _, p := range m.GetSummary().GetDataPoints() {
+		keep(p.GetAttributes(), float64(p.GetCount()), nil)
 	}
 	for _, p := range m.GetExponentialHistogram().GetDataPoints() {
 		keep(p.GetAttributes(), float64(p.GetCount()), p.GetExemplars())
