@@ -27,24 +27,11 @@ func claim(name, size, more string) string {
 // upgradeVolumes returns the chart's refusal of values, if any. The release has those registrars, and two nodes with the claims a and b.
 func upgradeVolumes(t *testing.T, registrars string, values ...string) string {
 	t.Helper()
-	var volumes []string
-	for _, v := range [][3]string{
-		{"state-tandem-registrar-0", "1Gi", "Bound"},
-		{"state-tandem-registrar-1", "2048Mi", "Bound"},
-		{"state-tandem-registrar-2", "1Gi", "Pending"},
-		{"state-tandem-registrar-4", "1Gi", "Bound"}, // Its pod is gone, but may return.
-		{"a-tandem-node-0", "1Gi", "Bound"},
-		{"a-tandem-node-other-0", "1Gi", "Bound"},
-	} {
-		volumes = append(volumes, fmt.Sprintf(`{"metadata": {"name": %q}, "spec": {"resources": {"requests": {"storage": %q}}}, "status": {"phase": %q}}`, v[0], v[1], v[2]))
-	}
 	args := []string{
 		"template", "tandem", "tandem", "--dry-run=server", "--namespace=default",
 		"--kubeconfig=" + kubeconfigWith(t, map[string]string{
 			statefulSets + "tandem-registrar": registrars,
 			statefulSets + "tandem-node":      withClaims(2, "a", "b"),
-
-			"/api/v1/namespaces/default/persistentvolumeclaims": `{"apiVersion": "v1", "kind": "PersistentVolumeClaimList", "items": [` + strings.Join(volumes, ",") + "]}",
 		}),
 		`--set-json=registrar.replicas=3,registrar.persistence={"enabled":true,"size":"1Gi"},node.kind="StatefulSet"`,
 		"--set-json=" + nodeClaims(claim("a", `"1Gi"`, ""), claim("b", `"1Gi"`, "")),
@@ -71,25 +58,30 @@ func TestVolumes_changeIsRefusedWithItsSteps(t *testing.T) {
 		repeat     = "Repeat this upgrade"
 	)
 	enlarge := func(name string) string {
-		return kubectl + "patch pvc " + name + ` --patch '{"spec":{"resources":{"requests":{"storage":"2Gi"}}}}'`
+		return kubectl + "get pvc -o custom-columns=:metadata.name | grep -x '" + name + "-[0-9]*' | xargs " +
+			kubectl + `patch pvc --patch '{"spec":{"resources":{"requests":{"storage":"2Gi"}}}}'`
 	}
 	replace := func(pod string) string {
 		return kubectl + "delete pod " + pod + " --ignore-not-found\nuntil " + kubectl + "wait --for=condition=Ready pod/" + pod + "; do sleep 1; done"
 	}
 	a, b := claim("a", `"1Gi"`, ""), claim("b", `"1Gi"`, "")
 	stored := withClaims(3, "state")
+	with := func(after, fields string) string { return strings.Replace(stored, after, after+fields, 1) }
 	for name, c := range map[string]struct {
 		running, values, says string
 		steps                 []string
 	}{
 		"equal sizes": {stored, `registrar.persistence.size="1024Mi",` + nodeClaims(claim("a", "1073741824", `,"selector":null`), claim("b", `"1Gi"`, `,"volumeMode":"Filesystem"`)), "", nil},
 		"larger": {stored, `registrar.persistence.size="2Gi",` + nodeClaims(claim("a", `"2Gi"`, ""), b), "from 1Gi to 2Gi.", []string{
-			enlarge("state-tandem-registrar-0"), "# state-tandem-registrar-2 has no volume yet. Enlarge it to 2Gi when it has one.",
-			enlarge("state-tandem-registrar-4"), enlarge("a-tandem-node-0"), registrars, nodes, repeat,
+			enlarge("state-tandem-registrar"), enlarge("a-tandem-node"), registrars, nodes, repeat,
 		}},
-		"smaller":     {stored, `registrar.persistence.size="1G"`, "from 1Gi to 1G (only for new volumes", []string{registrars, repeat}},
-		"class":       {stored, `registrar.persistence.storageClass="fast"`, "from unset to fast (only for new volumes", []string{registrars, repeat}},
-		"empty class": {stored, nodeClaims(a, claim("b", `"1Gi"`, `,"storageClassName":""`)), `from unset to ""`, []string{nodes, repeat}},
+		"smaller":                    {stored, `registrar.persistence.size="1G"`, "from 1Gi to 1G (only for new volumes", []string{registrars, repeat}},
+		"class":                      {stored, `registrar.persistence.storageClass="fast"`, "from unset to fast (only for new volumes", []string{registrars, repeat}},
+		"empty class":                {stored, nodeClaims(a, claim("b", `"1Gi"`, `,"storageClassName":""`)), `from unset to ""`, []string{nodes, repeat}},
+		"labeled by a post-renderer": {with(`"name": "state",`, `"labels": {"team": "a"}, "annotations": {"backup": "daily"},`), "registrar.replicas=3", "", nil},
+		"class from a webhook":       {with(`"Filesystem"`, `, "storageClassName": "slow"`), "registrar.replicas=3", "", nil},
+		"another class":              {with(`"Filesystem"`, `, "storageClassName": "slow"`), `registrar.persistence.storageClass="fast"`, "from slow to fast", []string{registrars, repeat}},
+		"fewer access modes":         {with(`"ReadWriteOnce"`, `, "ReadOnlyMany"`), "registrar.replicas=3", "from ReadOnlyMany to unset", []string{registrars, repeat}},
 		"patched access mode": {
 			stored, `patches=[{"kind":"StatefulSet","metadata":{"name":"tandem-registrar"},"spec":{"volumeClaimTemplates":[` + strings.Replace(claim("state", `"1Gi"`, ""), "Once", "OncePod", 1) + `]}}]`,
 			"to ReadWriteOncePod",

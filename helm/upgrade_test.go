@@ -26,9 +26,8 @@ const statefulSets = "/apis/apps/v1/namespaces/default/statefulsets/"
 func kubeconfigWith(t *testing.T, there map[string]string) string {
 	t.Helper()
 	answers := map[string]string{
-		"/version": `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
-		"/api/v1": `{"groupVersion": "v1", "resources": [{"name": "secrets", "namespaced": true, "kind": "Secret"},
-			{"name": "persistentvolumeclaims", "namespaced": true, "kind": "PersistentVolumeClaim"}]}`,
+		"/version":      `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
+		"/api/v1":       `{"groupVersion": "v1", "resources": [{"name": "secrets", "namespaced": true, "kind": "Secret"}]}`,
 		"/apis/apps/v1": `{"groupVersion": "apps/v1", "resources": [{"name": "statefulsets", "namespaced": true, "kind": "StatefulSet"}]}`,
 		"/api":          `{"versions": ["v1"]}`,
 		"/apis":         `{"groups": [{"name": "apps", "versions": [{"groupVersion": "apps/v1", "version": "v1"}]}]}`,

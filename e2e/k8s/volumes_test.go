@@ -50,4 +50,5 @@ func TestVolumes_growByThePrintedSteps(t *testing.T) {
 	}
 	r.kubectl(t, "delete", "pods", "--selector=app.kubernetes.io/component=registrar")
 	r.remembers(t, id)
+	r.kubectl(t, "rollout", "status", registrars) // A registrar that still starts would write while its directory is removed.
 }

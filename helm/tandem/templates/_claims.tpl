@@ -56,7 +56,9 @@ new sizes by claim, and "kept" is the number of pods that both versions have. */
 {{- $remark = "" }}
 {{- end }}
 {{- end }}
-{{- if $differs }}
+{{- /* A webhook or a post-renderer may have added these, and will add them again. A refusal would then never end. */}}
+{{- $mayReturn := and (eq $to "unset") (regexMatch "^metadata[.]|ClassName$" $path) }}
+{{- if and $differs (not $mayReturn) }}
 {{- $changes = append $changes (printf "%s of the claim %s goes from %s to %s%s" $path $claim $from $to $remark) }}
 {{- end }}
 {{- end }}
@@ -68,28 +70,6 @@ new sizes by claim, and "kept" is the number of pods that both versions have. */
 {{- $replicas := int (first .).spec.replicas }}
 {{- toJson (dict "name" (last .).metadata.name "changes" $changes "added" $added "removed" $removed "raised" $raised
   "kept" (min $replicas (dig "spec" "replicas" $replicas (last .))) "isScaled" (not (hasKey (last .).spec "replicas"))) }}
-{{- end }}
-
-{{/* The commands that enlarge the volumes of a StatefulSet, as JSON: (list $ changes). Volumes outlast their pods, so the
-number of pods does not say which there are. Kubernetes refuses to enlarge a claim that has no volume. */}}
-{{- define "tandem.enlarge" -}}
-{{- $namespace := (first .).Release.Namespace }}
-{{- $set := last . }}
-{{- $commands := list }}
-{{- range $claim, $size := $set.raised }}
-{{- range (lookup "v1" "PersistentVolumeClaim" $namespace "").items }}
-{{- $has := maxf (include "tandem.quantity" .spec.resources.requests.storage) (include "tandem.quantity" ((.status).capacity).storage) }}
-{{- $isOurs := regexMatch (printf "^%s-%s-[0-9]+$" (regexQuoteMeta $claim) $set.name) .metadata.name }}
-{{- if or (not $isOurs) (ge $has (include "tandem.quantity" $size | float64)) }}
-{{- else if eq (toString (.status).phase) "Bound" }}
-{{- $patch := dict "spec" (dict "resources" (dict "requests" (dict "storage" $size))) | toJson }}
-{{- $commands = append $commands (printf "kubectl -n %s patch pvc %s --patch '%s'" $namespace .metadata.name $patch) }}
-{{- else }}
-{{- $commands = append $commands (printf "# %s has no volume yet. Enlarge it to %s when it has one." .metadata.name $size) }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- toJson $commands }}
 {{- end }}
 
 {{/* The refusal of changed claims, with the steps that make the change: (list $ changes), with one item for each StatefulSet. */}}
@@ -104,7 +84,11 @@ Kubernetes cannot change the volume claims of a StatefulSet. Nothing has changed
 {{- range .changes }}
 - In {{ $set.name }}, {{ . }}.
 {{- end }}
-{{- $enlarge = concat $enlarge (include "tandem.enlarge" (list (first $) .) | fromJsonArray) }}
+{{- range $claim, $size := .raised }}{{/* Volumes outlast their pods, and Helm may have no right to list them. */}}
+{{- $find := printf "%s get pvc -o custom-columns=:metadata.name | grep -x '%s-%s-[0-9]*'" $kubectl $claim $set.name }}
+{{- $patch := dict "spec" (dict "resources" (dict "requests" (dict "storage" $size))) | toJson }}
+{{- $enlarge = append $enlarge (printf "%s | xargs %s patch pvc --patch '%s'" $find $kubectl $patch) }}
+{{- end }}
 {{- $delete = append $delete (printf "%s delete statefulset %s --cascade=orphan" $kubectl .name) }}
 {{- if and .isScaled (ne (int .kept) 1) }}
 {{- $scale = append $scale (printf "%s scale statefulset %s --replicas=%d" $kubectl .name (int .kept)) }}
@@ -115,14 +99,14 @@ Kubernetes cannot change the volume claims of a StatefulSet. Nothing has changed
 {{- end }}
 {{- end }}
 
-Set that back, or follow these steps. Stop if a command fails.
+Set that back, or follow these steps.
 {{- $number := 0 }}
 {{- range list
-  (list "Enlarge the volumes. If Kubernetes refuses, their storage class cannot do that, and you must keep the old size." $enlarge)
+  (list "Enlarge the volumes. If their storage class lacks allowVolumeExpansion, stop and keep the old size. Kubernetes also refuses a claim that is larger already, or not yet bound; then go on." $enlarge)
   (list "Delete each StatefulSet, but not its pods or volumes. Do not leave out --cascade=orphan." $delete)
   (list "Repeat this upgrade, without --wait, --atomic or --rollback-on-failure." nil)
   (list "Restore the number of pods. A StatefulSet that something else scales starts with one pod, and drains the others." $scale)
-  (list "Replace one pod at a time, so that it gets its volume." $replace) }}
+  (list "Replace one pod at a time, so that it gets its volume. Stop if one does not become ready." $replace) }}
 {{- if or (last .) (kindIs "invalid" (last .)) }}
 {{- $number = add1 $number }}
 {{ $number }}. {{ first . }}
