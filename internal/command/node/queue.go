@@ -30,8 +30,8 @@ counts the running runs whose nodes do not answer, and BEHIND the runs that thes
 LATER counts the runs that are not due: they wait for a time, or for the end of other runs.
 
 --functions shows a row for each function of a pool, a Go actor or a kind of entities.
-OLDEST is how long its oldest due run has waited, and OLDEST-READY the same for the runs
-that need only a worker. If there are too many functions, _OTHER adds up the rest.
+OLDEST is how long its oldest due run has waited, and OLDEST-READY the longest that a run
+has needed only a worker. If there are too many functions, _OTHER adds up the rest.
 
 Standard error says what needs an operator. It names silent nodes, and says when their
 runs will be settled. Through a gateway, the token needs the scope observe.

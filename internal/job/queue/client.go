@@ -271,7 +271,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 }
 
 // Glance describes the queue cheaply, for regular samples. The dispatcher answers from its memory without proof that it
-// still leads, so it may just have been replaced. The queues lack Actors.
+// still leads, so it may just have been replaced. The queues lack Actors and Functions.
 func (c *Client) Glance(ctx context.Context) (Status, error) {
 	return c.status(ctx, StatusQuery{IsSample: true})
 }

@@ -20,13 +20,13 @@ type FunctionQueue struct {
 	Held        int       `json:"held" cbor:"5,keyasint,omitempty" doc:"Those that are on hold, because they may have run already."`
 	Running     int       `json:"running" cbor:"6,keyasint,omitempty" doc:"Runs from the queue that nodes have now."`
 	Oldest      time.Time `json:"oldest,omitzero" cbor:"7,keyasint,omitzero" doc:"When the oldest waiting run was requested, or became due. Runs that are not due do not count."`
-	OldestReady time.Time `json:"oldest_ready,omitzero" cbor:"8,keyasint,omitzero" doc:"The same for the ready runs."`
+	OldestReady time.Time `json:"oldest_ready,omitzero" cbor:"8,keyasint,omitzero" doc:"The earliest time since which a ready run has needed only a worker."`
 }
 
 // Age returns how long the oldest due run has waited, or zero if none is due.
 func (f *FunctionQueue) Age(now time.Time) time.Duration { return ageOf(f.Oldest, now) }
 
-// ReadyAge returns how long the oldest ready run has waited, or zero if none is ready.
+// ReadyAge returns the longest time for which a run has needed only a worker, or zero if none is ready.
 func (f *FunctionQueue) ReadyAge(now time.Time) time.Duration { return ageOf(f.OldestReady, now) }
 
 func ageOf(since, now time.Time) time.Duration {

@@ -93,6 +93,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	}
 	// The detector decides when the runs of silent nodes count as lost.
 	s.detector.Advance(s.round.now)
+	s.order.Advance(s.round.now)
 	var named []identity.UUID
 	needsProof := false
 	for _, c := range calls {

@@ -11,7 +11,7 @@ import (
 )
 
 // status describes the queue, with a row for each actor name that is known or has runs. A row has an oldest time only
-// if some waiting run is due. With isSample, status skips the costly count of live actors.
+// if some waiting run is due. With isSample, status skips the costly count of live actors, and the functions.
 func (s *queueState) status(isSample bool) *queue.Status {
 	// CountsUnknown tells clients that runs on silent nodes are counted, which release 0.4 did not do.
 	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
@@ -28,7 +28,7 @@ func (s *queueState) status(isSample bool) *queue.Status {
 		}
 		status.Queues = append(status.Queues, queue.Queue{
 			Actor: name, Waiting: c.Waiting, Ready: c.Ready, Held: c.OnHold, Later: c.NotDue, Running: c.Working,
-			Oldest: bornIf(c.HasDue(), c.Oldest), Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
+			Oldest: oldestOf(c), Actors: actors, Failing: s.health.Failing(name), Unserved: unserved[name],
 		})
 	}
 	if status.Total().Held > 0 {
@@ -40,7 +40,9 @@ func (s *queueState) status(isSample bool) *queue.Status {
 	}
 	// Unknown runs are those whose nodes do not answer.
 	s.losses.addUnknown(status)
-	s.addFunctions(status, counts)
+	if !isSample {
+		s.addFunctions(status, counts)
+	}
 	return status
 }
 

@@ -163,14 +163,14 @@ func (l *functionList) rows(limit int) (rows []queue.FunctionQueue) {
 func describeFunction(name string, c order.Count) queue.FunctionQueue {
 	return queue.FunctionQueue{
 		Function: name, Waiting: c.Waiting, Ready: c.Ready, Later: c.NotDue, Held: c.OnHold, Running: c.Working,
-		Oldest: bornIf(c.HasDue(), c.Oldest), OldestReady: bornIf(c.Ready > 0, c.OldestReady),
+		Oldest: oldestOf(c), OldestReady: c.OldestReady,
 	}
 }
 
-// bornIf returns the time in id if that is valid, and otherwise zero.
-func bornIf(isValid bool, id identity.UUID) time.Time {
-	if !isValid {
+// oldestOf returns since when the oldest due run of c has waited, or zero if none is due.
+func oldestOf(c order.Count) time.Time {
+	if !c.HasDue() {
 		return time.Time{}
 	}
-	return identity.Born(id)
+	return identity.Born(c.Oldest)
 }

@@ -87,6 +87,78 @@ func TestFunctions_ageOfReadyRunsLeavesOutOtherWaits(t *testing.T) {
 	})
 }
 
+// waitsSince checks since when the oldest ready run of farm/job has needed only a worker.
+func (w *world) waitsSince(want time.Time) {
+	w.Helper()
+	if f, _ := w.status().Function("farm", "job"); !cmp.Equal(f.OldestReady, want, cmpopts.EquateApproxTime(time.Millisecond)) {
+		w.Errorf("a run is ready since %v, want %v", f.OldestReady, want)
+	}
+}
+
+func TestFunctions_ageOfReadyRunsBeginsWhenNothingElseHoldsThemUp(t *testing.T) {
+	batch := identity.New()
+	behindAnother := func(w *world, o option) func() {
+		a := w.join("a", "job")
+		first := w.takes(a, w.add(o))[0]
+		w.add(o, bornNow)
+		return func() { w.ask(w.ends(first, journal.RunOK)) }
+	}
+	for name, holdUp := range map[string]func(*world) (free func()){
+		"group": func(w *world) func() { return behindAnother(w, inGroup) },
+		"limit": func(w *world) func() {
+			return behindAnother(w, func(a *queue.Add) { a.Record.Run.Batch, a.Waiting.AtOnce = batch, 1 })
+		},
+		"pause": func(w *world) func() {
+			w.add(inBatch(batch), bornNow)
+			w.expect(0, &queue.BatchChange{ID: batch, Paused: new(true)})
+			return func() { w.expect(0, &queue.BatchChange{ID: batch, Paused: new(false)}) }
+		},
+		"hold": func(w *world) func() {
+			w.add(bornNow)
+			time.Sleep(time.Second)
+			w.put(store.HoldNote(queue.HoldRollback, time.Now()))
+			w.newTerm()
+			w.hasHeld(1, queue.HoldRollback)
+			return func() { w.ask(queue.Release{}) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				free := holdUp(w)
+				time.Sleep(time.Hour)
+				w.waitsSince(time.Time{})
+				free()
+				freed := time.Now()
+				time.Sleep(time.Minute)
+				w.waitsSince(freed)
+			})
+		})
+	}
+}
+
+func TestFunctions_ageOfReadyRunsIsNotHiddenByABusyGroupOrANewDispatcher(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		first := w.takes(a, w.add(inGroup))[0]
+		w.add(inGroup, bornNow)
+		time.Sleep(time.Second)
+		starved := identity.Born(w.add(bornNow))
+		time.Sleep(time.Hour)
+		w.newTerm()
+		w.ask(w.ends(first, journal.RunOK))
+		w.waitsSince(starved)
+	})
+}
+
+func TestFunctions_areLeftOutOfSamples(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add()
+		if s := w.ask(queue.StatusQuery{IsSample: true}).Status; s.CountsFunctions || s.Queues[0].Functions != nil {
+			w.Errorf("a sample has functions: %+v", s)
+		}
+	})
+}
+
 func TestFunctions_stayListedWhenTheirRunsAreGone(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.ask(cancels(w.add(at("convert:exec"), checked)))

@@ -57,7 +57,7 @@ var (
 	metricFunctionRunning = gauge("tandem_queue_function_runs_running", "Runs of a function from the queue that nodes have now.", labelPool, "function")
 	// Metric: How long the oldest run of a function has waited since it became due, even if it is not ready; 0 if none is due.
 	metricFunctionAge = gauge("tandem_queue_function_oldest_age_seconds", "How long the oldest due run of a function has waited; 0 if none is due.", labelPool, "function")
-	// Metric: The same for the runs that need only a worker. The [alert for long waits](monitoring.md#runs-that-wait-too-long) uses it.
+	// Metric: The longest time for which a waiting run of a function has needed only a worker; 0 if none is ready. The [alert for long waits](monitoring.md#runs-that-wait-too-long) uses it.
 	metricFunctionReadyAge = gauge("tandem_queue_function_oldest_ready_age_seconds", "How long the oldest ready run of a function has waited; 0 if none is ready.", labelPool, "function")
 
 	metricUnknown      = gauge("tandem_runs_unknown", "Runs whose nodes do not answer, also those that were never queued.")

@@ -2,6 +2,7 @@ package order
 
 import (
 	"math"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -28,6 +29,8 @@ type batch struct {
 	working int
 	exempt  int  // How many of these do not count for the limit.
 	hadRoom bool // It had room when its lanes were last reindexed.
+
+	opened time.Time // When its pause or its limit last stopped holding up its runs.
 }
 
 // limit returns how many runs of b may run at once, or zero for no limit. An explicit setting overrides the limit that
@@ -75,6 +78,9 @@ func (m *Machine) batchOf(k Kind) *batch {
 func (m *Machine) reindexBatch(b *batch) {
 	if isOpen := b.room() > 0; isOpen != b.hadRoom {
 		b.hadRoom = isOpen
+		if isOpen {
+			b.opened = m.now
+		}
 		for l := range b.lanes {
 			// An empty lane is just getting its first run, and reindexing would delete it.
 			if l.len() > 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
@@ -19,6 +20,8 @@ type group struct {
 	working  []identity.UUID
 	blockers int // Replacements whose waiting runs have not ended yet, and pauses.
 	pauses   int // How many of the blockers are pauses.
+
+	turn time.Time // When the turn of its first member came.
 }
 
 // A member is a waiting run of a group.
@@ -130,6 +133,7 @@ func (m *Machine) unblockFirstInGroup(g *group) {
 	// already.
 	case g.members[0].lane.parked.remove(m.keyOf(g.members[0].id)):
 		g.members[0].lane.ready.add(m.keyOf(g.members[0].id), false /* isSortedLater */)
+		g.turn = m.now
 		// Let nodes be offered the run.
 		m.reindexLane(g.members[0].lane)
 	}

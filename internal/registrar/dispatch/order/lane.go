@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -14,6 +15,8 @@ type lane struct {
 	ready  idList
 	parked idList // These wait for other runs of their groups.
 	batch  *batch // Nil without one.
+
+	released time.Time // With WasOnHold, when it got its first run.
 
 	heap  *laneHeap // Nil unless its first run could begin now.
 	index int

@@ -24,6 +24,7 @@ import (
 	"container/heap"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
@@ -80,6 +81,7 @@ type Machine struct {
 	replacing   map[*group]bool   // Groups in which a run may have others to replace.
 	memoryBytes int
 	isLoading   bool
+	now         time.Time // Zero until the first Advance, since nobody knows when loaded runs became ready.
 }
 
 // A runningRun is a run that a node has.
@@ -122,6 +124,9 @@ func (m *Machine) Loaded() {
 		m.unblockFirstInGroup(g)
 	}
 }
+
+// Advance tells the time of the changes that follow. Only [Machine.Counts] depends on it.
+func (m *Machine) Advance(now time.Time) { m.now = now }
 
 // Size returns roughly how many bytes of memory the waiting runs take.
 func (m *Machine) Size() int { return m.memoryBytes + sortIDCost*len(m.keys) }
@@ -408,6 +413,9 @@ func (m *Machine) laneOf(k Kind) *lane {
 	l := m.lanes[k]
 	if l == nil {
 		l = &lane{Kind: k, batch: m.batchOf(k)}
+		if k.WasOnHold {
+			l.released = m.now
+		}
 		m.lanes[k] = l
 		m.memoryBytes += l.cost()
 		if l.batch != nil {
