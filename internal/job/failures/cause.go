@@ -16,22 +16,30 @@ type Cause struct {
 	Type string `json:"error_type,omitempty"` // Of the error of a function.
 	Line string `json:"error_line,omitempty"` // What a program has printed about its failure.
 
-	pattern string // Line without the files that the program was given.
+	pattern string  // Line without the files that the program was given.
+	given   slotSet // The words of the message that are in the arguments, which is a sign of a name.
 }
 
 // CauseOf returns the error type of a failed function, or the error line of a failed program. Only programs have an
 // exit status. record may be nil.
-func CauseOf(run *journal.Run, record *journal.RunRecord) Cause {
+func CauseOf(run *journal.Run, record *journal.RunRecord) (c Cause) {
 	if record == nil {
-		return Cause{}
+		return c
 	}
 	// The texts are cloned so that a cached cause does not keep the whole output in memory.
 	if run.Exit == nil {
-		return Cause{Type: strings.Clone(clipMessage(runs.RecordedEnd(*run, record).ErrorType))}
+		c.Type = strings.Clone(clipMessage(runs.RecordedEnd(*run, record).ErrorType))
+	} else {
+		c.Line = strings.Clone(errorLine(record.Output))
+		c.pattern = withoutFiles(c.Line, record.Args)
 	}
-	line := strings.Clone(errorLine(record.Output))
-	return Cause{Line: line, pattern: withoutFiles(line, record.Args)}
+	k, _ := keyOf(run, c)
+	c.given = shapeOf(k.pattern).foundIn(string(record.Args[:min(len(record.Args), maxSearchedArgs)]))
+	return c
 }
+
+// maxSearchedArgs is how many bytes of the arguments are searched for the words of a message.
+const maxSearchedArgs = 4096
 
 // maxErrorLines is how many of the last lines of a program are searched for its error.
 const maxErrorLines = 50

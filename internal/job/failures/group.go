@@ -2,13 +2,12 @@ package failures
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
-	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -21,82 +20,98 @@ const (
 	maxExamples = 20   // Runs of a single group, or of a group of a batch.
 )
 
-// A key is what the failures of a group have in common.
-type key struct {
-	name                          Name
-	machine, state, kind, pattern string
-}
-
-// keyOf returns the group of an unsuccessful run, and its exact message. The cause in the key consists of the state, the
-// canceller or error type, and the message with numbers and paths masked.
-func keyOf(run *journal.Run, c Cause) (k key, message string) {
-	message = messageOf(run)
-	k = key{NameOf(run.Actor.Name, run.Endpoint), run.Actor.Node.Name, run.State, c.Type, generalize(message)}
-	if run.State == journal.RunCanceled {
-		k.kind = "canceled by " + run.Canceller.Name
-	} else if c.Line != "" {
-		// A program has no error type, so its message, such as the exit status, takes that place.
-		k.kind, k.pattern = message, generalize(c.pattern)
-		message = c.Line
-	}
-	return k, message
-}
-
-func (k key) id() string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{k.name.Pool, k.name.Function, k.machine, k.state, k.kind, k.pattern}))
-	return hex.EncodeToString(sum[:6])
-}
-
 // A grouping sorts failures into groups. It does no I/O.
 type grouping struct {
 	reader  Reader
-	only    string // If not empty, the failures of groups with another id are ignored.
+	only    string // If not empty, all failures that this id selects are one group, and the others are ignored.
 	byCause bool   // Functions and machines are not told apart.
 
-	groups []*Group
-	byKey  map[key]*Group
-	total  int
+	families map[key]*family // The pattern of such a key is the frame of a shape.
+	tracked  int             // The groups in families.
+	merged   int             // total at the last merge.
+	total    int
+	shapes   map[string]shape // Of the first maxTracked patterns, because most failures repeat one.
 }
 
-// add counts f in its group. A group shows its exact message until a failure with a different one joins.
+// add counts f in its group.
 func (s *grouping) add(f *FailedRun, c Cause) {
 	k, message := keyOf(&f.Run, c)
 	if s.byCause {
 		k.name, k.machine = Name{}, ""
 	}
-	if s.only != "" && k.id() != s.only {
+	if !k.isIn(s.only) {
 		return
 	}
-	s.total++
-	g := s.byKey[k]
-	switch {
-	case g == nil && len(s.groups) == maxTracked:
-		return
-	case g == nil:
-		if s.byKey == nil {
-			s.byKey = make(map[key]*Group)
-		}
-		g = &Group{ID: k.id(), Name: k.name, Machine: k.machine, State: k.state, Error: title(k.kind, message), message: message}
-		s.byKey[k], s.groups = g, append(s.groups, g)
-	case message != g.message:
-		g.Error = title(k.kind, k.pattern)
+	if s.total++; s.total == 1 {
+		s.families, s.shapes = make(map[key]*family), make(map[string]shape)
 	}
-	g.count(f, s.reader)
-	examples := fewExamples
-	if s.byCause || s.only != "" {
-		examples = maxExamples
+	m := &member{Group: groupOf(f, s.reader), key: k, shape: s.shapeOf(k.pattern), message: message, order: s.total}
+	m.Runs[0].order = s.total
+	given := c.given
+	if actorname.IsEntity(f.Actor.Name) {
+		given |= m.shape.foundIn(actorname.Shown(f.Actor.Name))
 	}
-	// Several attempts of a run are one example.
-	if len(g.Runs) < examples && !slices.ContainsFunc(g.Runs, func(r FailedRun) bool { return r.ID == f.ID }) {
-		example := *f
-		example.Attempts, example.Ancestors = nil, "" // They would multiply the size of the answer.
-		example.InUTC()
-		g.Runs = append(g.Runs, example)
+	for i := range m.shape.slots {
+		m.shape.slots[i].signs += count(given.has(i))
+	}
+	if s.tracked == maxTracked && s.total-s.merged >= maxTracked/10 { // It would take too long to try for each failure.
+		s.merge()
+	}
+	hasRoom := s.tracked < maxTracked
+	if kin := s.familyOf(m, hasRoom); kin != nil {
+		s.tracked += count(kin.add(m, s.examples(), hasRoom))
 	}
 }
 
-func (g *Group) count(f *FailedRun, r Reader) {
-	g.Count++
+// shapeOf returns the shape of pattern, whose slots the caller may change.
+func (s *grouping) shapeOf(pattern string) shape {
+	found, ok := s.shapes[pattern]
+	if !ok {
+		found = shapeOf(pattern)
+		if len(s.shapes) < maxTracked {
+			s.shapes[pattern] = found
+		}
+	}
+	found.slots = slices.Clone(found.slots)
+	return found
+}
+
+// familyOf returns the family of m. It returns nil if that is new, and there is no room.
+func (s *grouping) familyOf(m *member, hasRoom bool) *family {
+	k := m.key
+	k.pattern = m.shape.frame()
+	var names slotSet
+	if s.only != "" {
+		k.statuses, names = "", ^names
+	}
+	if s.families[k] == nil && hasRoom {
+		s.families[k] = &family{names: names, groups: make(map[string]*member)}
+	}
+	return s.families[k]
+}
+
+func (s *grouping) examples() int {
+	if s.byCause || s.only != "" {
+		return maxExamples
+	}
+	return fewExamples
+}
+
+func (s *grouping) merge() {
+	s.tracked, s.merged = 0, s.total
+	for _, f := range s.families {
+		f.merge(s.examples())
+		s.tracked += len(f.groups)
+	}
+}
+
+// groupOf returns the counts and the example of f alone.
+func groupOf(f *FailedRun, r Reader) Group {
+	example := *f
+	example.Attempts, example.Ancestors = nil, "" // They would multiply the size of the answer.
+	example.InUTC()
+	at := endOf(&f.Run).UTC()
+	g := Group{Count: 1, First: at, Last: at, Runs: []FailedRun{example}}
 	switch {
 	case f.isAttempt:
 		g.Attempts++
@@ -108,22 +123,43 @@ func (g *Group) count(f *FailedRun, r Reader) {
 		g.Retryable++
 	}
 	g.Open = g.Count - g.Attempts - g.Retried
-	at := endOf(&f.Run).UTC()
-	if g.Count == 1 || at.Before(g.First) {
-		g.First = at
+	return g
+}
+
+func (g *Group) addCounts(other *Group) {
+	g.Count += other.Count
+	g.Open += other.Open
+	g.Calls += other.Calls
+	g.Attempts += other.Attempts
+	g.Retried += other.Retried
+	g.Retryable += other.Retryable
+	if other.First.Before(g.First) {
+		g.First = other.First
 	}
-	if at.After(g.Last) {
-		g.Last = at
+	if other.Last.After(g.Last) {
+		g.Last = other.Last
 	}
 }
 
 // largest returns the groups with the most open failures, and the number of failures in the others. The list is never
-// nil, and is copied so that it does not keep the other groups in memory.
+// nil. A group shows its exact message, unless its failures have different ones.
 func (s *grouping) largest() (listed []*Group, others int) {
-	slices.SortStableFunc(s.groups, func(a, b *Group) int { return cmp.Or(b.Open-a.Open, b.Count-a.Count) })
-	listed, others = append([]*Group{}, s.groups[:min(len(s.groups), maxListed)]...), s.total
-	for _, g := range listed {
-		others -= g.Count
+	s.merge()
+	var all []*member
+	for _, f := range s.families {
+		all = slices.AppendSeq(all, maps.Values(f.groups))
+	}
+	slices.SortFunc(all, func(a, b *member) int { return cmp.Or(b.Open-a.Open, b.Count-a.Count, a.order-b.order) })
+	listed, others = []*Group{}, s.total
+	for _, m := range all[:min(len(all), maxListed)] {
+		g, k := m.Group, m.key
+		g.ID = cmp.Or(s.only, k.id(m.shape, m.varying))
+		g.Name, g.Machine = k.name, k.machine
+		g.State, g.Error = k.state, title(k.kind, m.message)
+		if m.isMixed {
+			g.Error = title(k.kind, m.shape.text(m.varying))
+		}
+		listed, others = append(listed, &g), others-g.Count
 	}
 	return listed, others
 }

@@ -4,6 +4,9 @@
 // A [Source] reads the history of a registrar, and a [Client] asks one from another process. Groups are not stored. The
 // id of a group is a hash of what its failures share, so every registrar finds the same runs for it.
 //
+// message.go masks the numbers and paths in a message. shape.go finds the words that may be names, and merge.go joins
+// the groups that differ only in names.
+//
 // A cause has parts that only the owner of the work and admins may read. For other readers these parts are never
 // loaded, so they affect neither the text, nor the id, nor the size of a group.
 package failures
@@ -92,7 +95,7 @@ type Group struct {
 	Name
 	Machine   string      `json:"machine" doc:"The name of the node. It is empty if none had the work."`
 	State     string      `json:"state"`
-	Error     string      `json:"error" doc:"The cause. Numbers and paths are masked if they differ. Only the owner and admins get the type of an error, or the output of a program."`
+	Error     string      `json:"error" doc:"The cause. Names, numbers and paths are masked if they differ. Only the owner and admins get the type of an error, or the output of a program."`
 	Count     int         `json:"count" doc:"The sum of open, attempts and retried."`
 	Open      int         `json:"open" doc:"Failed calls, and runs that no other run repeats."`
 	Calls     int         `json:"calls" doc:"Failed calls. Only their callers can repeat them."`
@@ -102,8 +105,6 @@ type Group struct {
 	First     time.Time   `json:"first"`
 	Last      time.Time   `json:"last"`
 	Runs      []FailedRun `json:"runs" doc:"The newest examples."`
-
-	message string // That of the first example.
 }
 
 // A FailedRun is a run, an earlier attempt or a call in a [Group].
@@ -112,6 +113,7 @@ type FailedRun struct {
 	RetriedAs identity.UUID `json:"retried_as,omitzero" doc:"The run that repeats it."`
 
 	isAttempt bool
+	order     int // Its place among the failures of a grouping.
 }
 
 // FunctionTotals say how often a function failed on each machine.

@@ -92,7 +92,7 @@ func (s *Source) openRuns(q Query, before identity.UUID) (a answer) {
 		return f.isAttempt || !matches(q.Machine, f.Actor.Node.Name)
 	})
 	x.withCauses(failed, func(f *FailedRun, c Cause) {
-		if k, _ := keyOf(&f.Run, c); !matches(q.Group, k.id()) {
+		if k, _ := keyOf(&f.Run, c); !k.isIn(q.Group) {
 			return
 		}
 		if f.isRetried() {
