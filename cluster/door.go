@@ -7,6 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
+	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/link/tunneling"
@@ -48,6 +49,9 @@ type nodeDoor struct{ node *Node }
 
 // CancelTracer returns what makes the spans of the node's cancels.
 func (d nodeDoor) CancelTracer() *canceltrace.Tracer { return d.node.engine.Observer.Cancels }
+
+// Tracer returns what makes the spans of the node's work.
+func (d nodeDoor) Tracer() *observe.Tracer { return d.node.engine.Observer.Tracer }
 
 // Answers reports whether node answers a probe before ctx is done.
 func (d nodeDoor) Answers(ctx context.Context, node identity.NodeID) bool {

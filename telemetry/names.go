@@ -8,7 +8,7 @@ const Instrumentation = "github.com/tandem-actors/tandem"
 // RegistrarInstrumentation is the name of the meter of a registrar, which also has the metrics of the queue.
 const RegistrarInstrumentation = "github.com/tandem-actors/tandem/registrar"
 
-// Names of spans, each with its span kind. Ids go into attributes, so that there are few distinct names.
+// Names of spans, each with its span kind. Ids and keys go into attributes, so that there are few distinct names.
 const (
 	SpanRun             = "run"              // + actor/endpoint, see [RunSpan]; SERVER
 	SpanAttempt         = "attempt"          // + actor/endpoint; CONSUMER, the start of an attempt of a queued run, and the parent of its work
@@ -82,6 +82,9 @@ const (
 	KeyActorID   = attribute.Key("tandem.actor.id")   // spans and logs only, never metrics
 	KeyContextID = attribute.Key("tandem.context.id") // spans and logs only, never metrics
 	KeyPeerID    = attribute.Key("tandem.peer.id")
+	// KeyActorName is the whole name of the actor that does the work, if the name of the span has only a part of it.
+	KeyActorName = attribute.Key("tandem.actor.name")
+	KeyEntityKey = attribute.Key("tandem.entity.key") // spans only, never metrics
 )
 
 // Keys of attributes of running tasks and of links.
@@ -203,8 +206,8 @@ const (
 )
 
 // OpenSpan returns the name of the CLIENT span that opens a context. It ends
-// when the child has started, not when the context ends.
+// when the child has started, not when the context ends. For an entity, actor is "entity:KIND".
 func OpenSpan(actor, endpoint string) string { return actor + "/" + endpoint }
 
-// RunSpan returns the name of the SERVER span in which an endpoint runs.
+// RunSpan returns the name of the SERVER span in which an endpoint runs. For an entity, actor is "entity:KIND".
 func RunSpan(actor, endpoint string) string { return SpanRun + " " + actor + "/" + endpoint }

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"testing"
 
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
@@ -37,6 +40,27 @@ func (w *world) addRooms() {
 	w.node(cfg)
 	if _, err := w.near.WaitFor(testkit.Soon(w), "kind:room"); err != nil {
 		w.Fatal(err)
+	}
+}
+
+func TestEntities_haveFewNamesOfSpans(t *testing.T) {
+	t.Parallel()
+	spans, w := tracetest.NewInMemoryExporter(), &world{T: t}
+	w.far = w.node(cluster.Config{Name: "far"})
+	w.near = w.node(cluster.Config{Name: "near", Peer: w.far, TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))})
+	w.populate()
+	w.serve(Config{})
+	w.addRooms()
+	w.expect(200, "2", "POST /v1/actors/entity:room:secret/double", "1")
+	for _, path := range []string{"entity:room:secret/secret", "math/secret", "secret/double", "entity:secret:a/double"} {
+		w.expect(404, "", "POST /v1/actors/"+path, "1")
+	}
+	var names []string
+	for _, s := range spans.GetSpans() {
+		names = append(names, s.Name)
+	}
+	if all := strings.Join(names, "\n"); strings.Contains(all, "secret") || !strings.Contains(all, "entity:room/double") {
+		t.Errorf("the spans are:\n%s", all)
 	}
 }
 

@@ -45,7 +45,7 @@ func (j *Job) Run(ctx context.Context, w *Work) End {
 	// calls cannot deadlock a full pool.
 	j.failure = r.waitOrBorrow()
 	endSeries(j.failure)
-	r.traceWait()
+	r.traceWait(j.node.Internal(door.Key{}).Tracer())
 	end := r.conclude(j.failure)
 	if end.Err != nil || end.Exit != nil {
 		end.Span = r.span()

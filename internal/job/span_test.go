@@ -4,21 +4,18 @@ import (
 	"testing"
 	"time"
 
-	"go.opentelemetry.io/otel"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
-	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
 )
 
-// It is not parallel, because it replaces the global tracer provider.
 func TestTraceWait_joinsTheTraceOfACallThatHasWaited(t *testing.T) {
-	defer otel.SetTracerProvider(otel.GetTracerProvider())
-	otel.SetTracerProvider(noop.NewTracerProvider()) // The default provider delegates to the first one for good.
+	t.Parallel()
 	recorder := tracetest.NewSpanRecorder()
-	otel.SetTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)))
+	tracer := observe.NewTracer(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)))
 	call := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled})
 	ctx, end := refusals.Begin(t.Context())
 	defer end(nil)
@@ -26,7 +23,7 @@ func TestTraceWait_joinsTheTraceOfACallThatHasWaited(t *testing.T) {
 	r := &runner{ctx: ctx, work: &Work{Actor: "images"}, job: new(Job), end: End{MayHaveBegun: true}, assigned: time.Unix(13, 0)}
 	r.job.Endpoint, r.job.Since = "resize", time.Unix(10, 0)
 	for _, r.hasWaited = range []bool{false, true} {
-		r.traceWait()
+		r.traceWait(tracer)
 	}
 	spans := recorder.Ended()
 	if len(spans) != 1 {

@@ -242,7 +242,7 @@ func (n *Node) Enter(a *Actor, endpoints []driver.Endpoint, above func(time.Dura
 		a.grace.Raise(e.Grace)
 	}
 	if a.series == nil {
-		a.series = n.Observer.Meter.SeriesOf(a.ID.Name)
+		a.series = n.Observer.Meter.SeriesOf(n.Observer.Tracer.ShortName(a.ID.Name))
 	}
 
 	n.mu.Lock()

@@ -20,7 +20,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
-	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // An Observer records what happens on one node.
@@ -29,8 +28,8 @@ type Observer struct {
 	log     *slog.Logger     // Gets the events that have a log level.
 	Journal *journal.Node    // Gets all events.
 	Cancels *canceltrace.Tracer
+	Tracer  *Tracer
 	failed  callLimiter
-	tracer  trace.Tracer
 	// isPrivate is set by HideCalls.
 	isPrivate bool
 	// untraced is set once the tracer turns out to make no spans. Contexts then only pass on the trace in which
@@ -43,7 +42,7 @@ type Observer struct {
 // New returns the observer of the node self. The span of an endpoint that runs for longer than maxSpan is cut into
 // segments. read is called whenever metrics are collected; it returns the node's totals and its current load.
 func New(self identity.ActorID, log *slog.Logger, spans trace.TracerProvider, maxSpan time.Duration, metrics metric.MeterProvider, read func() (Totals, Gauges)) (*Observer, error) {
-	o := &Observer{self: self, log: log, Journal: journal.NewNode(self.Node), tracer: spans.Tracer(telemetry.Instrumentation), maxSpan: maxSpan}
+	o := &Observer{self: self, log: log, Journal: journal.NewNode(self.Node), Tracer: NewTracer(spans), maxSpan: maxSpan}
 	o.Cancels = canceltrace.New(spans, self.Name, canceltrace.MaxOnNode)
 	var err error
 	o.Meter, err = newMeter(metrics, read)

@@ -124,7 +124,7 @@ func TestTrail_aRefusalKeepsItsSpanOnlyForItsChildren(t *testing.T) {
 		trail := Trail{On: o, IsService: true, About: &actorcontext.About{Side: actorcontext.Child, Endpoint: "e"}}
 		trail.Ctx = trail.StartRun(t.Context(), [25]byte{}, "")
 		for range children {
-			_, child := o.tracer.Start(trail.Ctx, "child")
+			_, child := o.Tracer.tracer.Start(trail.Ctx, "child")
 			child.End()
 		}
 		trail.EndRun(fault.ErrBusy, true)

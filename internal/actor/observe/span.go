@@ -55,7 +55,7 @@ func (r *runSpan) cut() {
 	last := trace.Link{SpanContext: r.current.SpanContext(), Attributes: []attribute.KeyValue{telemetry.KeyLinkRole.String(telemetry.RolePrevious)}}
 	r.current.SetAttributes(telemetry.KeyTaskContinues.Bool(true))
 	r.current.End()
-	_, r.current = r.t.On.tracer.Start(trace.ContextWithSpanContext(context.Background(), r.first), telemetry.RunSpan(r.t.About.Me.Name, r.t.About.Endpoint),
+	_, r.current = r.t.On.Tracer.Start(trace.ContextWithSpanContext(context.Background(), r.first), telemetry.SpanRun, r.t.About.Me.Name, r.t.About.Endpoint,
 		trace.WithLinks(last), trace.WithAttributes(r.t.attributes()...))
 	r.timer.Reset(r.t.On.maxSpan)
 }

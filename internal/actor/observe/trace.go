@@ -24,19 +24,19 @@ import (
 
 // Attributes are added only to spans that are recorded.
 var (
-	asClient = trace.WithSpanKind(trace.SpanKindClient)
-	asServer = trace.WithSpanKind(trace.SpanKindServer)
+	asClient = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)}
+	asServer = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
 )
 
 // start begins a span, or returns nil if the tracer makes none. A tracer without an SDK returns the span that ctx has
-// already; start remembers that, so later calls cost nothing. name builds the span's name from the actor that runs the
+// already; start remembers that, so later calls cost nothing. what is that of [Tracer.Start], and actor runs the
 // endpoint. The returned ctx holds the new span, if there is one.
-func (t *Trail) start(ctx context.Context, name func(actor, endpoint string) string, actor identity.ActorID, kind trace.SpanStartOption) (context.Context, trace.Span) {
+func (t *Trail) start(ctx context.Context, what string, actor identity.ActorID, kind []trace.SpanStartOption) (context.Context, trace.Span) {
 	if t.On.untraced.Load() || t.IsQuiet() {
 		return ctx, nil
 	}
 	parent := trace.SpanContextFromContext(ctx).SpanID()
-	within, span := t.On.tracer.Start(ctx, name(actor.Name, t.About.Endpoint), kind)
+	within, span := t.On.Tracer.Start(ctx, what, actor.Name, t.About.Endpoint, kind...)
 	if id := span.SpanContext().SpanID(); !id.IsValid() || id == parent {
 		t.On.untraced.Store(true)
 		return ctx, nil
@@ -47,7 +47,7 @@ func (t *Trail) start(ctx context.Context, name func(actor, endpoint string) str
 // StartOpen begins the span of an opener, and returns its encoded span context for the opening message. Without a
 // tracer, it returns that of ctx, so that the caller's trace is still passed on.
 func (t *Trail) StartOpen(ctx context.Context) [25]byte {
-	ctx, open := t.start(ctx, telemetry.OpenSpan, t.About.Peer, asClient)
+	ctx, open := t.start(ctx, "", t.About.Peer, asClient)
 	if open == nil {
 		return telemetry.Inject(ctx)
 	}
@@ -110,7 +110,19 @@ func (t *Trail) endOpen(outcome string, err error, at time.Time) {
 			t.span.SetAttributes(canceltrace.Attributes(c)...)
 		}
 	}
+	if open, ok := t.span.(trace.Span); ok && t.peerLacksEndpoint(err) { // Its name may be any text of a client.
+		open.SetName(telemetry.OpenSpan(t.On.Tracer.ShortName(t.About.Peer.Name), telemetry.Other))
+	}
 	t.span.End(trace.WithTimestamp(at))
+}
+
+// peerLacksEndpoint reports whether err says that the peer itself has no such endpoint, and not an actor that it has called.
+func (t *Trail) peerLacksEndpoint(err error) bool {
+	if !errors.Is(err, fault.ErrNoEndpoint) {
+		return false
+	}
+	remote, ok := errors.AsType[*fault.RemoteError](err)
+	return !ok || remote.Source.Equal(t.About.Peer)
 }
 
 // isRefusal reports whether err looks like an answer with which an actor or its node declines work.
@@ -144,7 +156,7 @@ func (t *Trail) StartRun(ctx context.Context, parent [25]byte, tracestate string
 		state, _ := trace.ParseTraceState(tracestate) // A bad one is no reason to refuse work.
 		ctx = trace.ContextWithRemoteSpanContext(ctx, trace.SpanContextFromContext(ctx).WithTraceState(state))
 	}
-	ctx, first := t.start(ctx, telemetry.RunSpan, t.About.Me, asServer)
+	ctx, first := t.start(ctx, telemetry.SpanRun, t.About.Me, asServer)
 	if first == nil {
 		return ctx
 	}

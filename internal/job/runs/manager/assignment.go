@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -106,7 +107,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 	}
 	if err == nil {
 		queued := stored.Context()
-		traced, span := startAttempt(queued, &a.Run)
+		traced, span := startAttempt(queued, c.node.Internal(door.Key{}).Tracer(), &a.Run)
 		taken.waitParent = waitParent(queued, span)
 		// admit checks the node's limits and starts the run. Only an accepted run exports its span. A returned run gets
 		// the same span ids at its next assignment.

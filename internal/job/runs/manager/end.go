@@ -54,7 +54,7 @@ func (m *Manager) finish(r *run, a answer) {
 	}
 	m.logs.writeEnd(r, end, o.end.Result) // The end that r keeps lacks the result.
 	if info.Begun.IsZero() {
-		r.assignment.traceWait(info.Ended)
+		m.traceWait(r.assignment, info.Ended)
 	}
 	if level := endLevel(info, &o); m.log.Enabled(r.ctx, level) {
 		m.logEnd(r, level, info, o.isSnooze())

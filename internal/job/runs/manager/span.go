@@ -6,11 +6,12 @@ import (
 	"encoding/binary"
 	"time"
 
-	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/observe"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/spanid"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/journal"
@@ -25,12 +26,11 @@ var noSpan = trace.SpanFromContext(context.Background())
 // attempt has a span to link to, even if this one is lost with its node.
 //
 // All attempts are in one trace, even if the client has none.
-func startAttempt(queued context.Context, run *journal.Run) (context.Context, trace.Span) {
+func startAttempt(queued context.Context, t *observe.Tracer, run *journal.Run) (context.Context, trace.Span) {
 	number := max(run.Attempt, 1)
 	// The ids derive from the run and the attempt number, so any node can compute those of the previous attempt.
 	ids := attemptIDs(run.ID, number)
-	name := telemetry.SpanAttempt + " " + run.Actor.Name + "/" + run.Endpoint
-	_, span := otel.Tracer(telemetry.Instrumentation).Start(spanid.With(queued, ids), name, trace.WithSpanKind(trace.SpanKindConsumer))
+	_, span := t.Start(spanid.With(queued, ids), telemetry.SpanAttempt, run.Actor.Name, run.Endpoint, trace.WithSpanKind(trace.SpanKindConsumer))
 	// The tracer ignores the requested ids if tracing is off on this node, or if the program has set up its own SDK.
 	hasIDs := span.SpanContext().SpanID() == ids.Span
 	if !hasIDs && !span.IsRecording() {
@@ -60,9 +60,9 @@ func waitParent(queued context.Context, attempt trace.Span) trace.SpanContext {
 	return attempt.SpanContext()
 }
 
-// traceWait adds the wait of the attempt to its trace. That began when the run was queued, or when the attempt before
+// traceWait adds the wait of the attempt a to its trace. That began when the run was queued, or when the attempt before
 // ended. a may be nil.
-func (a *assignment) traceWait(until time.Time) {
+func (m *Manager) traceWait(a *assignment, until time.Time) {
 	if a == nil || !a.waitParent.IsValid() {
 		return
 	}
@@ -70,7 +70,8 @@ func (a *assignment) traceWait(until time.Time) {
 	if earlier := a.run.Earlier(); len(earlier) > 0 {
 		from = earlier[len(earlier)-1].Ended
 	}
-	job.TraceWait(a.waitParent, a.run.Actor.Name+"/"+a.run.Endpoint, from, until, telemetry.KeyRunID.String(a.run.ID.String()))
+	tracer := m.node.Internal(door.Key{}).Tracer()
+	job.TraceWait(tracer, a.waitParent, a.run.Actor.Name, a.run.Endpoint, from, until, telemetry.KeyRunID.String(a.run.ID.String()))
 }
 
 // attemptIDs returns the ids of the span of an attempt. Every node and every release must compute the same.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"testing"
 
-	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -32,16 +32,13 @@ func (f fixedProvider) Tracer(string, ...trace.TracerOption) trace.Tracer {
 	return fixedTracer{id: f.id}
 }
 
-// It is not parallel, because it replaces the global tracer provider.
 func TestAttempt_thatIsNotRecordedIsTheParentOnlyWithItsChosenID(t *testing.T) {
-	defer otel.SetTracerProvider(otel.GetTracerProvider())
-	otel.SetTracerProvider(noop.NewTracerProvider()) // The default provider delegates to the first one for good.
+	t.Parallel()
 	run := journal.Run{ID: identity.UUID{15: 1}, Attempt: 2}
 	client := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}})
 	chosen := attemptIDs(run.ID, run.Attempt).Span
 	for given, want := range map[trace.SpanID]trace.SpanID{chosen: chosen, {2}: client.SpanID()} {
-		otel.SetTracerProvider(fixedProvider{id: given})
-		ctx, _ := startAttempt(trace.ContextWithSpanContext(t.Context(), client), &run)
+		ctx, _ := startAttempt(trace.ContextWithSpanContext(t.Context(), client), observe.NewTracer(fixedProvider{id: given}), &run)
 		if got := trace.SpanContextFromContext(ctx).SpanID(); got != want {
 			t.Errorf("with the span id %v, the work has the parent %v, want %v", given, got, want)
 		}

@@ -206,7 +206,7 @@ func (m *Manager) noteTaken(r *run) {
 // refusalTimeout ago. Later calls do nothing.
 func (m *Manager) begin(r *run) {
 	if at, ok := m.markRunning(r); ok {
-		r.assignment.traceWait(at) // An exporter may block, so the lock is not held.
+		m.traceWait(r.assignment, at) // An exporter may block, so the lock is not held.
 	}
 }
 
