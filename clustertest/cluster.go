@@ -59,7 +59,7 @@ func New(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	options := simcluster.Options{Seed: o.Seed, Config: o.Config, Logger: o.Logger}
 	if o.Queue {
-		options.StartHistory = startHistory
+		options.StartHistory = o.startHistory
 		options.StartManager = startManager
 	}
 	return &Cluster{t: t, sim: simcluster.New(t, options)}

@@ -26,7 +26,7 @@ func WithBareNodes(t *testing.T, f func(*testing.T, *Cluster)) {
 		}
 		return startManager(n, log)
 	}
-	simcluster.Test(t, simcluster.Options{StartHistory: startHistory, StartManager: start}, func(t *testing.T, sim *simcluster.Cluster) {
+	simcluster.Test(t, simcluster.Options{StartHistory: Options{}.startHistory, StartManager: start}, func(t *testing.T, sim *simcluster.Cluster) {
 		f(t, &Cluster{t: t, sim: sim})
 	})
 }
@@ -36,7 +36,7 @@ func WithCollector(t *testing.T, f func(*testing.T, *Cluster, *journal.Collector
 	var registrarBus transport.Bus
 	start := func(r *discovery.Registrar, bus transport.Bus, log *slog.Logger) (func() error, error) {
 		registrarBus = bus
-		return startHistory(r, bus, log)
+		return Options{}.startHistory(r, bus, log)
 	}
 	none := func(*cluster.Node, *slog.Logger) (simcluster.Manager, error) { return absentManager{}, nil }
 	simcluster.Test(t, simcluster.Options{StartHistory: start, StartManager: none}, func(t *testing.T, sim *simcluster.Cluster) {

@@ -23,8 +23,10 @@ import (
 )
 
 // startHistory gives the registrar r a history and a dispatcher, and the services by which nodes find runs.
-func startHistory(r *discovery.Registrar, bus transport.Bus, log *slog.Logger) (stop func() error, err error) {
-	return serveHistory(history.Open(historyConfig(r, bus, log)), r, bus, log)
+func (o Options) startHistory(r *discovery.Registrar, bus transport.Bus, log *slog.Logger) (stop func() error, err error) {
+	cfg := historyConfig(r, bus, log)
+	cfg.Traces = o.Config.TracerProvider
+	return serveHistory(history.Open(cfg), r, bus, log)
 }
 
 // serveHistory starts the services of h. stop also closes h, as a failure does.

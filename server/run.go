@@ -54,6 +54,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 		return err
 	}
 	cfg.HasFreePort = hasFreePort
+	cfg.Registrar.Traces = c.Node.TracerProvider
 	log := cmp.Or(node.Logger, slog.New(slog.DiscardHandler))
 	var votes daemon.Votes
 	cfg.Registrar.Started = func(v daemon.Votes) { votes = v }

@@ -72,6 +72,8 @@ import (
 // providers at the stop. It calls [cluster.RunChild], and reads no flags. It removes TANDEM_JOIN_TOKEN, TANDEM_DATABASE
 // and TANDEM_SECRET[_FILE] from the environment, so that child processes do not inherit them.
 //
+// In a TracerProvider of your own, sdktrace.WithSampler(sampling.KeepCancels(sampler)) keeps the spans of cancels.
+//
 // If cfg.OpenTimeout is zero, calls wait for an endpoint to start as long as those of a gateway, because a pool may be busy.
 func Main(cfg cluster.Config, setup func(ctx context.Context, node *cluster.Node) error) {
 	program.Program{Node: cfg, Setup: setup, RunNode: program.RunMember}.Main()

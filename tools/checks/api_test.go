@@ -23,7 +23,7 @@ var accept = flag.Bool("accept", false, "write what packages export to their api
 // public lists the packages that programs of users can import.
 var public = []string{
 	"builtin/echo", "builtin/search", "client", "cluster", "clustertest", "context", "discovery", "fault", "identity", "journal", "telemetry", "transport",
-	"server", "service", "transport/broker", "worker",
+	"server", "service", "telemetry/sampling", "transport/broker", "worker",
 }
 
 // What a package exports, methods and fields included, stands in its api.txt, so that

@@ -13,7 +13,7 @@ import (
 func TestDocs_goCodeIsFromExamples(t *testing.T) {
 	unindented := func(s string) string { return regexp.MustCompile(`(?m)^\t+`).ReplaceAllString(s, "") }
 	var sources []string
-	for _, pattern := range []string{"cluster/example*_test.go", "client/example_test.go", "service/example_test.go", "examples/*/*.go"} {
+	for _, pattern := range []string{"cluster/example*_test.go", "client/example_test.go", "service/example_test.go", "telemetry/sampling/example_test.go", "examples/*/*.go"} {
 		names, _ := filepath.Glob(pattern) // The patterns are valid.
 		for _, name := range names {
 			if tests, _ := filepath.Glob(filepath.Dir(name) + "/*_test.go"); len(tests) > 0 {
@@ -21,7 +21,7 @@ func TestDocs_goCodeIsFromExamples(t *testing.T) {
 			}
 		}
 	}
-	for _, page := range slices.Concat(actorGuides, []string{"docs/go-background.md", "docs/values.md", "docs/registrar.md"}) {
+	for _, page := range slices.Concat(actorGuides, []string{"docs/go-background.md", "docs/values.md", "docs/registrar.md", "docs/cancel-traces.md"}) {
 		for _, block := range goBlock.FindAllString(text(t, page), -1) {
 			code := unindented(strings.TrimSuffix(strings.TrimPrefix(block, "```go\n"), "```"))
 			has := strings.Contains

@@ -25,10 +25,11 @@ var (
 func TestLinks_aProgramGetsOnlyWhatItUses(t *testing.T) {
 	t.Parallel()
 	for pkg, banned := range map[string][]string{
-		"cluster": slices.Concat(serverSide, serviceSide),
-		"client":  slices.Concat(serverSide, serviceSide),
-		"worker":  slices.Concat(serverSide, serviceSide),
-		"service": serverSide,
+		"cluster":   slices.Concat(serverSide, serviceSide),
+		"client":    slices.Concat(serverSide, serviceSide),
+		"worker":    slices.Concat(serverSide, serviceSide),
+		"service":   serverSide,
+		"telemetry": slices.Concat(serverSide, serviceSide),
 	} {
 		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", "{{.ImportPath}} {{join .Imports ` `}}", "./"+pkg).Output()
 		if err != nil {

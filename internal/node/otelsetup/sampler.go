@@ -7,31 +7,7 @@ import (
 	"strings"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
-	"go.opentelemetry.io/otel/trace"
-
-	"github.com/tandem-actors/tandem/telemetry"
 )
-
-// A cancelSampler records every span of a cancel wave and leaves the rest to
-// next. Cancels are rare and are what people look for, and sampling across
-// linked traces would otherwise leave holes in the wave.
-type cancelSampler struct{ next sdktrace.Sampler }
-
-// ShouldSample looks for the id of a wave among the start attributes.
-func (s cancelSampler) ShouldSample(p sdktrace.SamplingParameters) sdktrace.SamplingResult {
-	for _, a := range p.Attributes {
-		if a.Key == telemetry.KeyCancelID {
-			return sdktrace.SamplingResult{
-				Decision:   sdktrace.RecordAndSample,
-				Tracestate: trace.SpanContextFromContext(p.ParentContext).TraceState(),
-			}
-		}
-	}
-	return s.next.ShouldSample(p)
-}
-
-// Description names the sampler and the one that it wraps.
-func (s cancelSampler) Description() string { return "CancelSampler{" + s.next.Description() + "}" }
 
 // samplerFromEnv returns the sampler that OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG select, or the default. The
 // SDK reads these variables too, but its result cannot be wrapped.

@@ -25,6 +25,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/defaultmux"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/telemetry"
+	"github.com/tandem-actors/tandem/telemetry/sampling"
 )
 
 // flushTime bounds the export of what is left at shutdown. Only tests change it.
@@ -171,7 +172,7 @@ func traces(ctx context.Context, res *resource.Resource, env *environment) *sdkt
 		batch = append(batch, sdktrace.WithBatchTimeout(batchTime))
 	}
 	options := []sdktrace.TracerProviderOption{
-		sdktrace.WithResource(res), sdktrace.WithSampler(cancelSampler{samplerFromEnv(env)}), sdktrace.WithIDGenerator(idGenerator{}),
+		sdktrace.WithResource(res), sdktrace.WithSampler(sampling.KeepCancels(samplerFromEnv(env))), sdktrace.WithIDGenerator(idGenerator{}),
 	}
 	for _, exporter := range each(ctx, "TRACES", env, []string{"otlp", "console"}, spanExporter) {
 		options = append(options, sdktrace.WithBatcher(exporter, batch...))

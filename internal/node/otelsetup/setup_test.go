@@ -26,6 +26,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 	"github.com/tandem-actors/tandem/telemetry"
+	"github.com/tandem-actors/tandem/telemetry/sampling"
 )
 
 // setenv clears all OTEL_ variables for the test and then sets pairs.
@@ -317,7 +318,7 @@ func TestExporters_consoleIsStandardError(t *testing.T) {
 func TestCancelSampler_alwaysRecordsTheWave(t *testing.T) {
 	setenv(t, "OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG=0")
 	sampler := samplerFromEnv(fails(t))
-	tracer := sdktrace.NewTracerProvider(sdktrace.WithSampler(cancelSampler{sampler})).Tracer("test")
+	tracer := sdktrace.NewTracerProvider(sdktrace.WithSampler(sampling.KeepCancels(sampler))).Tracer("test")
 	ctx, work := tracer.Start(t.Context(), "work")
 	if work.SpanContext().IsSampled() {
 		t.Error("ratio 0 sampled ordinary work")

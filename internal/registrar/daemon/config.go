@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -124,6 +125,8 @@ type Config struct {
 	DashboardURL string
 	// Actions lets users of the dashboard cancel actors. Without keys, they must be on this host.
 	Actions bool
+	// Traces makes the spans of cancels in the queue and from the dashboard. If nil, it is the global provider.
+	Traces trace.TracerProvider
 	// Version is shown in the description of the HTTP API.
 	Version string
 	// Meters gets the registrar's metrics. If nil, the global provider of OpenTelemetry does.

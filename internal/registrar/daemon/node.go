@@ -49,7 +49,7 @@ func (r *registrar) nodeStarter(url string) func(context.Context) (*cluster.Node
 		if err != nil {
 			return nil, err
 		}
-		n, err := cluster.Start(ctx, cluster.Config{Name: dashboardName, Bus: bus, Realm: r.cfg.Realm, Logger: r.cfg.Logger})
+		n, err := cluster.Start(ctx, cluster.Config{Name: dashboardName, Bus: bus, Realm: r.cfg.Realm, Logger: r.cfg.Logger, TracerProvider: r.cfg.Traces})
 		if err != nil {
 			return nil, errors.Join(err, bus.Close())
 		}

@@ -27,7 +27,7 @@ type canceledRun struct {
 }
 
 func newCancelSpans(cfg *Config) *cancelSpans {
-	provider := cfg.traces
+	provider := cfg.Traces
 	if provider == nil {
 		provider = otel.GetTracerProvider()
 	}

@@ -20,7 +20,7 @@ var clientSpan = telemetry.Carrier{0: 1, 16: 2, 24: 1}
 // recordSpans returns a function that checks the number of all spans, and that they are in the client's trace.
 func (w *world) recordSpans() (wantSpans func(n int, canceller identity.ActorID)) {
 	spans := tracetest.NewSpanRecorder()
-	w.cfg.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
+	w.cfg.Traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
 	w.newTerm()
 	return func(n int, canceller identity.ActorID) {
 		w.Helper()

@@ -49,9 +49,10 @@ type Config struct {
 	// StoresLeases lets the wait for an overdue lease outlast a term. All dispatchers of the store must have it, because
 	// another would renew such a lease and leave it stored. So release 0.6 must not be able to use the store.
 	StoresLeases bool
+	// Traces makes the spans of runs that are canceled in the queue. If nil, it is the global provider.
+	Traces trace.TracerProvider
 
-	started time.Time            // When Start was called.
-	traces  trace.TracerProvider // If nil, it is the global one.
+	started time.Time // When Start was called.
 }
 
 // Limits of the requests that wait for their round. Their senders repeat further ones.

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/fairbox"
 	"github.com/tandem-actors/tandem/internal/job/cancels"
@@ -38,8 +40,9 @@ type Config struct {
 	QueueFor []string
 	Versions func() map[string]string
 	Fork     identity.UUID
-	// StoresLeases is that of [dispatch.Config], too.
+	// StoresLeases and Traces are those of [dispatch.Config], too.
 	StoresLeases bool
+	Traces       trace.TracerProvider
 	// IsServer reports whether a node is that of a server, and so may read all runs. It is nil if all nodes may.
 	IsServer func(identity.NodeID) bool
 	// IsTemporary says that the directory of Store does not outlast the machine.
