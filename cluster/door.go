@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/link/tunneling"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
@@ -96,6 +97,12 @@ func (d nodeDoor) TakeOverUplink() *membership.Uplink {
 		n.unfollowMachine()
 	}
 	return n.fabric.Uplink
+}
+
+// Ends returns the ended jobs that the node has counted for each name.
+func (d nodeDoor) Ends() map[string]work.Pool {
+	byName, _ := d.node.engine.Ends()
+	return byName
 }
 
 // OpenSlot returns a slot at an actor of the node, for the manager on that node. No handler begins in it once taking is done.

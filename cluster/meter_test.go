@@ -183,6 +183,9 @@ func TestMeter_measuresEachThingOnce(t *testing.T) {
 			time.Sleep(time.Second)
 			ofA.want("a, in the middle", `
 				tandem.contexts.active{} 1
+				tandem.jobs.ended{counter canceled} 2
+				tandem.jobs.ended{counter error} 2
+				tandem.jobs.ended{counter ok} 2
 				tandem.links.lost{} 1
 				tandem.stream.messages{sent} 10
 				tandem.task.duration{*errors.errorString counter error} 1
@@ -221,6 +224,9 @@ func TestMeter_measuresEachThingOnce(t *testing.T) {
 			tandem.cancel.ack.duration{acked} 1
 			tandem.cancel.fanout{} 1
 			tandem.cancel.requests{self actor} 1
+			tandem.jobs.ended{counter canceled} 3
+			tandem.jobs.ended{counter error} 2
+			tandem.jobs.ended{counter ok} 2
 			tandem.links.lost{} 1
 			tandem.stream.messages{sent} 10
 			tandem.task.duration{*errors.errorString counter error} 1

@@ -52,6 +52,15 @@ func (packageDoor) AskCallers(ctx context.Context, c *Collector, node identity.U
 	return b.Callers, nil
 }
 
+// AskWork is [Collector.Pools], but also returns the work of the other names. That is nil if the node is too old to say.
+func (packageDoor) AskWork(ctx context.Context, c *Collector, node identity.UUID, jobsOf string) ([]PoolLoad, *work.Actors, error) {
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Running: true, Pools: true, Actors: true, JobsOf: jobsOf})))
+	if err != nil {
+		return nil, nil, fmt.Errorf("ask node %v for its work: %w", node, err)
+	}
+	return b.poolLoads(jobsOf), b.Actors, nil
+}
+
 // Internal is the door for the other packages of Tandem. Programs cannot call it.
 func (n *Node) Internal(door.Key) nodeDoor { return nodeDoor{n} }
 
@@ -70,6 +79,9 @@ func (d nodeDoor) SetEntity(entity func(identity.UUID) identity.ActorID) { d.nod
 
 // SetCallers gives the node the function that says who has called an actor.
 func (d nodeDoor) SetCallers(of func(actor string) *calls.Counts) { d.node.callers = of }
+
+// SetWork gives the node what counts the work of its actors. It must be called before a pool is added.
+func (d nodeDoor) SetWork(source workSource) { d.node.work = source }
 
 // AddPrivate gives the node a function that reports whether an actor of it keeps its jobs out of the history. Earlier
 // functions still count. Calls for one node must not overlap.

@@ -46,13 +46,21 @@ func (n *Node) AddPool(actor identity.UUID, look func() Pool) (remove func()) {
 //
 // AddPoolWork exists for Tandem's own pools. The result of describe is internal.
 func (n *Node) AddPoolWork(actor identity.UUID, look func() Pool, describe func(withJobs bool) work.Pool) (remove func()) {
+	source, stopCounting := poolSource{look: look, work: describe}, func() {}
+	if n.work != nil && describe != nil {
+		name := countedName(look().Actor.Name)
+		stopCounting = n.work.CountPool(name)
+		ends, _ := n.work.Ends()
+		source.before = ends[name].Ends
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.pools == nil {
 		n.pools = make(map[identity.UUID]poolSource)
 	}
-	n.pools[actor] = poolSource{look, describe}
+	n.pools[actor] = source
 	return func() {
+		defer stopCounting()
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		delete(n.pools, actor)
@@ -61,8 +69,9 @@ func (n *Node) AddPoolWork(actor identity.UUID, look func() Pool, describe func(
 
 // A poolSource has the functions of [Node.AddPoolWork].
 type poolSource struct {
-	look func() Pool
-	work func(withJobs bool) work.Pool // It may be nil.
+	look   func() Pool
+	work   func(withJobs bool) work.Pool // It may be nil.
+	before []work.Ends                   // What the node had counted for its name when it was added.
 }
 
 // oldestPools returns the node's oldest pools, at most maxPools.

@@ -64,14 +64,26 @@ func (b *batch) poolLoads(jobsOf string) []PoolLoad {
 	return loads
 }
 
-// answerPools fills b with the pools of this node and their work, and with the jobs of those that have the name jobsOf.
-func (n *Node) answerPools(jobsOf string, b *batch) {
+// answerPools fills b with the pools of this node and their work, and with the jobs of those that have the name
+// q.JobsOf. If q asks for that, it adds the other names.
+func (n *Node) answerPools(q *question, b *batch) {
 	room, end := maxBatch, time.Now().Add(measureTime)
+	var ends map[string]work.Pool
+	var isPartial bool
+	if n.work != nil {
+		ends, isPartial = n.work.Ends()
+	}
+	pools := make(map[string]bool)
 	for _, source := range n.oldestPools() {
 		pool := source.look()
+		name := countedName(pool.Actor.Name)
+		pools[name] = true
 		var w *work.Pool
 		if source.work != nil {
-			w = new(source.work(pool.Actor.Name == jobsOf))
+			w = new(source.work(pool.Actor.Name == q.JobsOf))
+			// During a reload, two pools have the name. Only one may report its counts.
+			source.addEnds(w, ends[name], q.Actors)
+			delete(ends, name)
 			slices.SortFunc(w.Waits, func(a, b work.Wait) int { return cmp.Compare(b.Age, a.Age) })
 			slices.SortFunc(w.Jobs, func(a, b work.Job) int { return a.Since.Compare(b.Since) })
 			w.Waits, w.Jobs = w.Waits[:min(len(w.Waits), maxWaits)], w.Jobs[:min(len(w.Jobs), room)]
@@ -80,6 +92,28 @@ func (n *Node) answerPools(jobsOf string, b *batch) {
 		}
 		b.Pools, b.PoolWork = append(b.Pools, pool), append(b.PoolWork, w)
 	}
+	if q.Actors && n.work != nil {
+		b.Actors = n.describeActors(countedName(q.JobsOf), ends, pools)
+		b.Actors.IsPartial = b.Actors.IsPartial || isPartial
+	}
+}
+
+// addEnds adds the ended jobs that the node has counted to w, the work of the pool. An asker who does not know the id of
+// that count takes all jobs of a new pool for new ones, and so gets only those.
+func (s *poolSource) addEnds(w *work.Pool, counted work.Pool, knowsID bool) {
+	if knowsID {
+		w.CountID = counted.CountID
+	}
+	for _, e := range counted.Ends {
+		i := slices.IndexFunc(s.before, func(earlier work.Ends) bool { return earlier.Endpoint == e.Endpoint })
+		if i >= 0 && !knowsID {
+			e.Counts = e.Since(s.before[i].Counts)
+		}
+		w.Ends = work.AddEnds(w.Ends, e)
+	}
+	// Declared endpoints without jobs make room for the others.
+	slices.SortStableFunc(w.Ends, func(a, b work.Ends) int { return cmp.Compare(min(b.Ended, 1), min(a.Ended, 1)) })
+	w.Ends = w.Ends[:min(len(w.Ends), work.MaxEnds)]
 }
 
 // describeJobs marks the runs among jobs, and measures jobs until end.

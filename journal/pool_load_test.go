@@ -41,7 +41,7 @@ func TestAnswerPools_measuresOnlyTheNamedPoolWithinItsLimits(t *testing.T) {
 		})
 	}
 	var sent, got batch
-	n.answerPools("p", &sent)
+	n.answerPools(&question{JobsOf: "p"}, &sent)
 	if err := decoder.Unmarshal(must.Get(encoder.Marshal(sent)), &got); err != nil {
 		t.Fatal(err)
 	}

@@ -78,6 +78,7 @@ type Node struct {
 	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
 	isPrivate atomic.Pointer[func(identity.ActorID) bool] // Whether an actor keeps its jobs out of the history.
 	callers   func(actor string) *calls.Counts            // It may be nil.
+	work      workSource                                  // It may be nil.
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]poolSource
@@ -246,7 +247,7 @@ func (n *Node) answer(_, reply string, data []byte) {
 func (n *Node) answerRunning(q *question, b *batch) {
 	switch {
 	case q.Pools:
-		n.answerPools(q.JobsOf, b)
+		n.answerPools(q, b)
 	case q.Work:
 		n.answerWork(q.Owner, b)
 	case q.Owner != "":
@@ -293,7 +294,7 @@ func (n *Node) encode(b *batch) []byte {
 	b.Version, b.Node = wireVersion, n.id
 	for {
 		data := must.Get(encoder.Marshal(b))
-		if len(data) > n.bus.MaxPayload() && (b.Runs.halve() || b.halvePoolWork()) {
+		if len(data) > n.bus.MaxPayload() && (b.Runs.halve() || b.halveActors() || b.halvePoolWork()) {
 			continue
 		}
 		if len(data) <= n.bus.MaxPayload() || len(b.Events) == 0 {

@@ -123,6 +123,8 @@ type batch struct {
 	// Entity answers a question for a whole ID: the node runs that entity, which the registrars may not have yet. Earlier
 	// releases neither set nor read it.
 	Entity identity.ActorID `cbor:"22,keyasint,omitzero"`
+	// Actors answers question.Actors, unless the node is of an earlier release.
+	Actors *work.Actors `cbor:"23,keyasint,omitempty"`
 	// Tails has the latest output of open runs, encoded by package runs. Such a batch has nothing else, and registrars
 	// of earlier releases take it for an empty one.
 	Tails []byte `cbor:"30,keyasint,omitempty"`
@@ -161,6 +163,8 @@ type question struct {
 	// Older nodes ignore both.
 	Pools  bool   `cbor:"12,keyasint,omitempty"`
 	JobsOf string `cbor:"13,keyasint,omitempty"`
+	// Actors, with Pools, also asks for the work of the other names. The asker knows work.Pool.CountID. Older nodes ignore it.
+	Actors bool `cbor:"23,keyasint,omitempty"`
 
 	// Public asks which of these actors let the history keep the details of their jobs. Older nodes send no events instead.
 	Public []identity.ActorID `cbor:"20,keyasint,omitempty"`
@@ -217,6 +221,9 @@ func (b *batch) check(node string) error {
 		if err := checkPoolWork(w); err != nil {
 			return err
 		}
+	}
+	if err := checkActors(b.Actors); err != nil {
+		return err
 	}
 	last := b.After
 	for i := range b.Events {

@@ -24,6 +24,7 @@ const (
 const (
 	MetricTasks          = "tandem.tasks.active"    // {task}: KeyActorKind
 	MetricTaskDuration   = "tandem.task.duration"   // s: KeyActorKind, KeyTaskOutcome, KeyErrorType
+	MetricJobsEnded      = "tandem.jobs.ended"      // {job}: KeyActorKind, KeyTaskOutcome
 	MetricTasksAbandoned = "tandem.tasks.abandoned" // {task}
 	// MetricOpenDuration is the time until a Task has started, in s: KeyTaskOutcome.
 	MetricOpenDuration = "tandem.context.open.duration"

@@ -281,3 +281,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Most runs of {{ $labels.tandem_pool }}/{{ $labels.function }} fail. "tandem failures" shows why.
+
+      # Unlike the rules above, it needs the metrics of nodes, and also sees work that is no run.
+      - alert: TandemJobsFailOften
+        # When: Most [jobs](monitoring.md#what-the-figures-count) of a pool, Go actor, kind of entities or topic go on failing, at least five in ten minutes.
+        # Do: `tandem failures` shows why. For a topic, a subscriber is too slow and misses values.
+        expr: |
+          sum without (instance, pod, tandem_task_outcome) (increase(tandem_jobs_ended_total{tandem_task_outcome="error"}[10m])) >= 5
+          > sum without (instance, pod, tandem_task_outcome) (increase(tandem_jobs_ended_total{tandem_task_outcome="ok"}[10m]))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Most jobs of {{ $labels.tandem_actor_kind }} fail. Its page in the dashboard shows which.

@@ -210,3 +210,17 @@ tests:
       - expr: ALERTS
         eval_time: 45m
         exp_samples: []
+
+  - name: Calls and values that keep failing fire an alert, but cancels and a minority of failures do not.
+    interval: 1m
+    input_series:
+      - {series: 'tandem_jobs_ended_total{instance="a", tandem_actor_kind="room", tandem_task_outcome="error"}', values: 0+1x40}
+      - {series: 'tandem_jobs_ended_total{instance="a", tandem_actor_kind="room", tandem_task_outcome="ok"}', values: 0x40}
+      - {series: 'tandem_jobs_ended_total{instance="a", tandem_actor_kind="mail", tandem_task_outcome="error"}', values: 0+1x40}
+      - {series: 'tandem_jobs_ended_total{instance="a", tandem_actor_kind="mail", tandem_task_outcome="canceled"}', values: 0+9x40}
+      - {series: 'tandem_jobs_ended_total{instance="b", tandem_actor_kind="mail", tandem_task_outcome="ok"}', values: 0+2x40}
+    promql_expr_test:
+      - expr: count by (alertname, tandem_actor_kind) (ALERTS{alertstate="firing", alertname=~"TandemJobs.*"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="TandemJobsFailOften", tandem_actor_kind="room"}', value: 1}

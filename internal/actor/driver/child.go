@@ -34,6 +34,9 @@ type Child struct {
 	label       atomic.Uint64 // The [stacks.Label] of the endpoint's goroutine.
 	keepsResult atomic.Bool   // The endpoint has returned, so a cancel of its actor must not replace the result.
 	extraCalls  atomic.Int32  // See CountAs.
+	watch       *stopwatch    // ownWatch, or that of the LocalCall from which it has expanded.
+	ownWatch    stopwatch
+	waitedMS    atomic.Int64 // One more than the wait of its run; see Began.
 	// counted is set while the child counts toward MaxTasks. Only the goroutine that starts or ends the child
 	// uses it, so it needs no lock.
 	counted bool
@@ -54,7 +57,7 @@ type Child struct {
 // otherwise nil. If the protocol forbids msg, NewChild returns an error, and the side must not be used.
 func NewChild(h *Host, l link, o owner, series *observe.Series, e *Endpoint, msg *actorcontext.Message, localPeer *Parent) (*Child, error) {
 	s := &Child{owner: o}
-	s.child = s
+	s.child, s.watch = s, &s.ownWatch
 	s.init(h, l, msg.Kind, actorcontext.About{
 		Side: actorcontext.Child, Me: *o.Self(), Peer: msg.Caller, Context: msg.Context, Endpoint: e.Name,
 	}, cmp.Or(e.Buffer, h.Cfg.Buffer))
@@ -114,6 +117,7 @@ func (s *Child) expiry() *fault.Canceled {
 func (s *Child) Run(label stacks.Label, e *Endpoint, t *mailbox.Turn, arg []byte) {
 	s.label.Store(uint64(label))
 	s.trail.RecordOpened()
+	s.watch.start(s.host, 1)
 	var result []byte
 	shutdown.Guard(func() (err error) {
 		result, err = e.run(&s.scope, t, s, s, arg)
@@ -202,7 +206,7 @@ func (s *Child) finish(result []byte, err error) bool {
 		out = *reported
 	}
 	s.trail.EndRun(out, isRefused)
-	s.countCall(out, isRefused)
+	s.count(out, isRefused)
 	s.link.Remove(&s.Side)
 	stop(nil)
 	s.owner.Finish(&s.Side)

@@ -45,6 +45,7 @@ type Config struct {
 type Host struct {
 	ID         identity.ActorID // The identity used by code that runs outside of any actor.
 	Cfg        Config
+	Born       time.Time       // When the node was made.
 	Owner      any             // The *cluster.Node, to which decoded portals are bound.
 	Port       *transport.Port // Sends frames to other nodes.
 	Here       link            // The node's link with itself.
@@ -231,7 +232,16 @@ func (e *Endpoint) runInTurn(ctx context.Context, t *mailbox.Turn, caller Peer, 
 	if e.Task != nil {
 		s.turn = t
 	}
+	var h *Host
+	var watch *stopwatch
+	if c, isLocal := caller.(*LocalCall); isLocal {
+		h, watch = c.host, &c.watch
+	} else {
+		h, watch = s.host, s.watch
+	}
+	watch.pause(h, t)
 	err = t.Run(ctx, func(ctx context.Context) (err error) {
+		watch.resume(h, 0)
 		result, err = e.run(ctx, nil, caller, s, arg)
 		// A result of raw bytes may be the actor's own slice, which the next turn may change.
 		if e.Mailbox != nil && !e.GivesResult {

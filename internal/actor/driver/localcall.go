@@ -35,6 +35,7 @@ type LocalCall struct {
 	deadline time.Time     // The caller's deadline, or zero.
 	label    atomic.Uint64 // The [stacks.Label] of the endpoint's goroutine.
 	keeps    atomic.Bool   // The endpoint has returned, so a cancel must not replace its result.
+	watch    stopwatch
 
 	// changed is what the caller waits on; it is nil if the call is inline. It receives a token when the call
 	// returns. If the call expands instead, it becomes Side.changed of the parent, which closes it.
@@ -54,6 +55,7 @@ type localCalls struct {
 	all []*LocalCall
 	// callers counts the ended calls from all nodes. It is here so that a local call needs no further lock.
 	callers calls.Table
+	begun   uint64 // How many have begun since the last heartbeat.
 
 	// channels holds spare values for LocalCall.changed. Each node has its own pool, because a channel cannot
 	// leave its synctest bubble.
@@ -89,6 +91,11 @@ func NewLocalCall(ctx context.Context, h *Host, o owner, e *Endpoint, t *mailbox
 	if h.Count.Tasks.Add(1) > int64(h.Cfg.MaxTasks) || o.IsEnding() {
 		h.Count.Tasks.Add(-1)
 		return nil
+	}
+	if h.localCalls.begun++; h.localCalls.begun <= alwaysTimed {
+		c.watch.start(h, 1)
+	} else if h.localCalls.begun%sampleWeight == 0 {
+		c.watch.start(h, sampleWeight)
 	}
 	c.index = int32(len(h.localCalls.all))
 	h.localCalls.all = append(h.localCalls.all, c)
@@ -134,7 +141,10 @@ func (c *LocalCall) finish(result []byte) bool {
 	h.localCalls.remove(c)
 	h.Count.Tasks.Add(-1)
 	if !c.owner.IsService() && !value.IsAskForJSON(result) {
-		h.localCalls.callers.Add(c.owner.Self(), c.caller, c.endpoint.Name, 1, 0)
+		function := h.localCalls.callers.Add(c.owner.Self(), c.caller, c.endpoint.Name, 1, 0)
+		if function != nil && c.watch.isSet() {
+			function.Add(c.watch.stop(h))
+		}
 	}
 	c.result = result
 	c.returned.Store(true)
@@ -218,6 +228,7 @@ func (c *LocalCall) makeSides() {
 	}, h.Cfg.Buffer)
 	msg := parent.Opening(c, actorcontext.Call, nil, work.AppendDescent("", c.descent))
 	child, _ := NewChild(h, h.Here, c.owner, nil, c.endpoint, &msg, parent) // A new machine accepts any Call.
+	child.watch = &c.watch
 	if c.returned.Load() {
 		// The endpoint has kept its ctx and uses it after returning. The sides only provide a ctx that is done, so
 		// they enter no table.

@@ -161,7 +161,7 @@ func (b *batchRun) runOne(ctx context.Context, chain *mailbox.Turn, arg []byte) 
 	}
 	turn := mailbox.New(e.Mailbox, chain, b.actor, &b.Trail().About.Peer, e.Name)
 	turn.Join()
-	return turn.Run(ctx, run)
+	return b.InTurn(ctx, turn, run)
 }
 
 // IsOrderly reports whether cause, with which work on this node has ended, is the drain or the close of the node, or the

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -100,16 +102,38 @@ func (n *Node) read() (observe.Totals, observe.Gauges) {
 	kinds := make(map[identity.UUID]*observe.Series, len(actors))
 	for _, a := range actors {
 		kinds[a.ID.UUID] = a.series
-		a.mu.Lock()
-		held.Tasks[a.series] += a.tasks.Len()
-		a.mu.Unlock()
+		held.Tasks[a.series], held.Waiting[a.series] = 0, 0
+	}
+	seriesOf := func(actor *identity.ActorID) *observe.Series {
+		if series := kinds[actor.UUID]; series != nil {
+			return series
+		}
+		if kind, _, isEntity := actorname.Parse(actorname.Queue(actor.Name) + ":"); isEntity {
+			return n.Observer.Meter.SeriesOf(kind)
+		}
+		return n.Observer.Meter.SeriesOf(actor.Name)
+	}
+	n.eachWait(func(actor *identity.ActorID, jobs int, _ time.Time) { held.Waiting[seriesOf(actor)] += jobs })
+	for _, topic := range n.Topics.work() {
+		held.Waiting[n.Observer.Meter.SeriesOf(topic.Name)] += int(topic.Work.Waiting)
 	}
 	for _, s := range n.Links.allSides() {
 		sent, received, waiting := s.Traffic()
 		now.Sent += sent
 		now.Received += received
 		held.Contexts++
-		held.Waiting[kinds[s.Me().UUID]] += int(waiting)
+		series := kinds[s.Me().UUID]
+		if s.Trail().IsQuiet() {
+			continue
+		}
+		held.Waiting[series] += int(waiting)
+		if child := s.AsChild(); child != nil && series != nil {
+			if _, isWaiting := child.Progress(); isWaiting {
+				held.Waiting[series]++
+			} else {
+				held.Tasks[series]++
+			}
+		}
 	}
 	return now, held
 }

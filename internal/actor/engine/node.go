@@ -53,6 +53,7 @@ type Node struct {
 	monitor  *monitor     // Says why actors have ended.
 	declarer *declarer    // Sends the schedules of its actors.
 
+	outbox          atomic.Value // An outbox. Metrics may be collected before it is set.
 	waitingForNames atomic.Int32 // The calls of WaitFor.
 	hasRecordedStop atomic.Bool  // An event says that its drain or close ends entities; see [Actor.RecordEnd].
 
@@ -65,7 +66,7 @@ type Node struct {
 // New returns a node that is not connected yet.
 func New(self identity.NodeID, cfg driver.Config) (*Node, error) {
 	n := &Node{
-		Host:      &driver.Host{ID: identity.ActorID{Name: self.Name, UUID: self.UUID, Node: self}, Cfg: cfg},
+		Host:      &driver.Host{ID: identity.ActorID{Name: self.Name, UUID: self.UUID, Node: self}, Cfg: cfg, Born: time.Now()},
 		lateAfter: min(cfg.LinkTimeout/3, time.Second),
 		actors:    make(map[identity.UUID]*Actor),
 		guests:    make(map[*Actor]struct{}),
@@ -81,6 +82,7 @@ func New(self identity.NodeID, cfg driver.Config) (*Node, error) {
 	if n.Observer, err = observe.New(n.ID, cfg.Logger, cfg.TracerProvider, cfg.MaxSpan, cfg.MeterProvider, n.read); err != nil {
 		return nil, err
 	}
+	n.Observer.Journal.Internal(door.Key{}).SetWork(n)
 	n.Closing, n.stop = context.WithCancelCause(context.Background())
 	n.Hard, n.abort = context.WithCancel(context.Background())
 	n.EndLimits = shutdown.Limits{Hard: n.Hard.Done(), Grace: cfg.CancelGrace, More: cfg.Heartbeat}

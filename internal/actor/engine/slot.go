@@ -39,6 +39,7 @@ type Slot struct {
 	lease    *time.Timer
 	report   goworker.Report
 	isClosed bool
+	boundAt  time.Time // Zero if it was granted by then.
 
 	// Only a local slot has these.
 	follower goworker.Follower // It is set before the call arrives.
@@ -127,6 +128,9 @@ func (s *Slot) Apply(o goworker.Order) {
 func (s *Slot) bind(a *goworker.Attempt) {
 	s.attempt, s.key.run = a, a.Run
 	s.report.IsBound = true
+	if !s.report.IsGranted {
+		s.boundAt = time.Now()
+	}
 	s.table.expect(s)
 }
 
@@ -302,6 +306,7 @@ func (c *runContext) begin() (refusal error) {
 		return fault.ErrDraining
 	}
 	c.began = time.Now()
+	s.call.Began(c.began, s.attempt.Due)
 	if timeout := s.attempt.Timeout; timeout > 0 {
 		c.deadline = c.began.Add(timeout)
 	}

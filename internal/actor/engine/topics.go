@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // Topics is what a node needs of package topic. It is an interface so that programs without topics do not link them.
@@ -17,6 +18,8 @@ type Topics interface {
 	Serve(ctx context.Context, s *driver.Child, arg []byte) error
 	// EntryName returns the name of a topic's entry in the registry, or "" if id is none. It does not call the registry.
 	EntryName(id identity.UUID) string
+	// Work returns the work of the subscriptions of each topic, and brings their metrics up to date.
+	Work() []work.Actor
 	// Flush waits briefly until the readers' nodes have what was published.
 	Flush()
 	// Close sends the last values and ends all subscriptions. The node's actors have ended.
@@ -60,6 +63,13 @@ func (topicEntryError) Error() string {
 
 // Unwrap returns [fault.ErrMisuse].
 func (topicEntryError) Unwrap() error { return fault.ErrMisuse }
+
+func (t *TopicSlot) work() []work.Actor {
+	if topics := t.Get(); topics != nil {
+		return topics.Work()
+	}
+	return nil
+}
 
 func (t *TopicSlot) flush() {
 	if topics := t.Get(); topics != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
@@ -55,6 +56,14 @@ func (t *Turn) Join() {
 	if t != nil && t.box != nil {
 		t.box.join(t)
 	}
+}
+
+// WaitingSince returns when t has entered the queue, or the zero time if it did not have to. It follows Join.
+func (t *Turn) WaitingSince() time.Time {
+	if t.waiter == nil {
+		return time.Time{}
+	}
+	return t.waiter.since
 }
 
 // SetLazy says whether t may wait without asking its ctx for Done, which is expensive for a local call. Whoever sets it

@@ -28,7 +28,7 @@ type meter struct {
 	// newMeter describes these instruments.
 	open, call, run, ack, lookup metric.Float64Histogram
 	fanout                       metric.Int64Histogram
-	cancels, routineEnds         metric.Int64Counter
+	cancels, routineEnds, jobs   metric.Int64Counter
 
 	// The attributes are built in advance, so that a measurement need not allocate them.
 	opens   map[string][]metric.RecordOption // By outcome.

@@ -1,12 +1,16 @@
 package observe
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -15,6 +19,8 @@ type Series struct {
 	attrs []attribute.KeyValue     // What all measurements of the series have in common.
 	all   metric.MeasurementOption // attrs alone.
 	ok    []metric.RecordOption    // attrs and the outcome of success, which needs no lock.
+
+	jobs [work.Outcomes]atomic.Int64 // Those that have ended since the last collection.
 
 	mu    sync.Mutex                          // Guards ended.
 	ended map[[2]string][]metric.RecordOption // By outcome and type of error.
@@ -26,6 +32,36 @@ func newSeries(attrs ...attribute.KeyValue) *Series {
 		attrs: attrs, all: metric.WithAttributeSet(attribute.NewSet(attrs...)),
 		ok:    record(append(attrs, telemetry.KeyTaskOutcome.String(telemetry.OutcomeOK))...),
 		ended: make(map[[2]string][]metric.RecordOption),
+	}
+}
+
+// Count counts n ended jobs. s may be nil.
+func (s *Series) Count(outcome work.Outcome, n int64) {
+	if s != nil && n > 0 {
+		s.jobs[outcome].Add(n)
+	}
+}
+
+// jobOutcomes are the values of the attribute for each outcome of a job.
+var jobOutcomes = [work.Outcomes]string{telemetry.OutcomeOK, telemetry.OutcomeError, telemetry.OutcomeCanceled, telemetry.OutcomeSnoozed}
+
+// collectJobs adds the jobs that have ended since the last collection to their counter. A kind with a job gets all
+// outcomes, so that a rate sees its first failure.
+func (m *meter) collectJobs() {
+	m.mu.Lock()
+	all := slices.Collect(maps.Values(m.series))
+	m.mu.Unlock()
+	for _, s := range all {
+		var more [work.Outcomes]int64
+		for i := range more {
+			more[i] = s.jobs[i].Swap(0)
+		}
+		if more == [work.Outcomes]int64{} {
+			continue
+		}
+		for i, n := range more {
+			m.jobs.Add(context.Background(), n, s.all, metric.WithAttributes(telemetry.KeyTaskOutcome.String(jobOutcomes[i])))
+		}
 	}
 }
 

@@ -23,7 +23,7 @@ type Totals struct {
 type Gauges struct {
 	Contexts int             // Sides of contexts; a context within the node counts twice.
 	Tasks    map[*Series]int // By kind of actor.
-	Waiting  map[*Series]int // Messages that no reader has taken; nil is the node itself.
+	Waiting  map[*Series]int // What waits for actors of that kind; nil is the node itself.
 }
 
 // A total is one of the Totals as a metric.
@@ -57,6 +57,8 @@ func (m *meter) observe(api metric.Meter) error {
 	lostLinks := counter(telemetry.MetricLinksLost, "{link}", "Peers that were given up while contexts were shared with them.")
 	abandoned := counter(telemetry.MetricTasksAbandoned, "{task}", "Tasks elsewhere that did not end in time after their cancel.")
 	failed := counter(telemetry.MetricMessagesFailed, "{message}", "Messages without an answer that this node has sent, and that have failed.")
+	// Metric: [Jobs that have ended](monitoring.md#what-the-figures-count) at pools, Go actors, entities and topics.
+	m.jobs = counter(telemetry.MetricJobsEnded, "{job}", "Jobs that have ended at pools, Go actors, entities and topics.")
 	m.totals = []total{
 		{failed, func(t *Totals) *uint64 { return &t.FailedMessages }, nil},
 		{messages, func(t *Totals) *uint64 { return &t.Sent }, label(telemetry.KeyDirection.String(telemetry.DirectionSent))},
@@ -69,7 +71,9 @@ func (m *meter) observe(api metric.Meter) error {
 	// Metric: Open contexts. A context within one node counts twice.
 	contexts := level(telemetry.MetricContexts, "{context}", "Sides of contexts; within one node, both count.")
 	tasks := level(telemetry.MetricTasks, "{task}", "Endpoints that run.")
-	depth := level(telemetry.MetricMailboxDepth, "{message}", "Messages that wait for their readers.")
+	// Metric: Calls, messages, runs and values of topics that wait on this node for an actor. Jobs that wait for a
+	// worker and runs in the queue have metrics of their own.
+	depth := level(telemetry.MetricMailboxDepth, "{message}", "Calls, messages, runs and values that wait for their actors.")
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
@@ -108,6 +112,7 @@ func (m *meter) collect() Gauges {
 		*last += more
 		t.Add(context.Background(), int64(more), t.labels...) // The increase is far below MaxInt64.
 	}
+	m.collectJobs()
 	return held
 }
 

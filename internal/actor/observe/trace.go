@@ -216,11 +216,14 @@ func outcomeOf(err error) string {
 	if _, lost := errors.AsType[*fault.LinkLost](err); lost {
 		return telemetry.OutcomeLost
 	}
-	if errorType(err) == attempt.SnoozedType {
+	if IsSnooze(err) {
 		return telemetry.OutcomeSnoozed
 	}
 	return telemetry.OutcomeError
 }
+
+// IsSnooze reports whether err is the snooze of a run.
+func IsSnooze(err error) bool { return errorType(err) == attempt.SnoozedType }
 
 // attributes returns the span attributes that identify this side of the context.
 func (t *Trail) attributes() []attribute.KeyValue {

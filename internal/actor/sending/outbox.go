@@ -275,3 +275,22 @@ func (o *Outbox) remove(b *batch) {
 	q.changed.notify()
 	o.changed.notify()
 }
+
+// Pending calls add with the messages that wait for each target. The first of a queue does not count while an actor has it.
+func (o *Outbox) Pending(add func(target *identity.ActorID, messages int, since time.Time)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, q := range o.queues {
+		waiting := q.messages
+		if !q.offered.IsZero() {
+			waiting--
+		}
+		for e := q.batches.Front(); e != nil && waiting > 0; e = e.Next() {
+			b := e.Value.(*batch)
+			if e.Prev() != nil || b.pending > q.messages-waiting { // b has the oldest that waits.
+				add(&b.to.Actor, waiting, b.created)
+				break
+			}
+		}
+	}
+}

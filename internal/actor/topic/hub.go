@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 const (
@@ -43,7 +44,7 @@ const (
 // These begin the names of topics in the registry.
 const (
 	publisherPrefix = "topic-publisher:"
-	readerPrefix    = "topic-reader:"
+	readerPrefix    = work.ReaderPrefix
 )
 
 // A Hub holds all topics of a node.

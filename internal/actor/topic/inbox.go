@@ -5,6 +5,7 @@ import "time"
 // An inbox holds the values of one key until all subscriptions of a node have taken them. Its methods need the mutex.
 type inbox struct {
 	budget  *budget
+	tally   *tally
 	id      uint64
 	key     string
 	users   int               // Subscriptions, with those that wait for their start.
@@ -66,6 +67,11 @@ func (k *inbox) push(e entry) {
 	if e.unread = k.cursors; e.unread == 0 {
 		return
 	}
+	if e.isGap {
+		k.tally.missed += int64(e.values) * int64(e.unread)
+	} else {
+		k.tally.waiting += int64(e.unread)
+	}
 	k.end.pass(&e)
 	k.entries = append(k.entries, e)
 	k.budget.add(k, &k.usage, &k.entries[len(k.entries)-1].payload)
@@ -76,6 +82,10 @@ func (k *inbox) push(e entry) {
 func (k *inbox) dropOldest() {
 	e := &k.entries[0]
 	k.first.pass(e)
+	if !e.isGap {
+		k.tally.waiting -= int64(e.unread)
+		k.tally.missed += int64(e.unread)
+	}
 	if e.values == 0 {
 		k.doubtsEnd = k.first.index
 		if e.doubtedAt.After(k.doubtedAt) {
@@ -95,9 +105,17 @@ func (k *inbox) addCursor() cursor {
 func (k *inbox) removeCursor(c cursor) {
 	k.cursors--
 	for i := max(c.index, k.first.index); i < k.end.index; i++ {
-		k.entries[i-k.first.index].unread--
+		k.markRead(&k.entries[i-k.first.index])
 	}
 	k.dropRead()
+}
+
+// markRead says that one cursor less has e before it.
+func (k *inbox) markRead(e *entry) {
+	e.unread--
+	if !e.isGap {
+		k.tally.waiting--
+	}
 }
 
 // dropRead drops the entries that all cursors have passed.
@@ -124,7 +142,7 @@ func (k *inbox) take(c *cursor, into []item) []item {
 	for size := 0; c.index < k.end.index && size < maxTaken; {
 		e := &k.entries[c.index-k.first.index]
 		c.pass(e)
-		e.unread--
+		k.markRead(e)
 		size += len(e.data) + valueOverhead
 		if e.values > 0 || !c.since.After(e.doubtedAt) {
 			into = append(into, item{e.data, e.isGap, e.values})

@@ -10,7 +10,7 @@ func newBudget(limit int64) *budget { return &budget{limit: limit, filled: make(
 
 func TestInbox_droppedGapsStillCount(t *testing.T) {
 	t.Parallel()
-	k := &inbox{budget: newBudget(maxTotal)}
+	k := &inbox{budget: newBudget(maxTotal), tally: new(tally)}
 	old, young := k.addCursor(), k.addCursor()
 	old.since = old.since.Add(-2 * time.Hour)
 	k.put(nil)
@@ -35,7 +35,7 @@ func TestInbox_droppedGapsStillCount(t *testing.T) {
 func TestBudget_cutsTheLargestBacklog(t *testing.T) {
 	t.Parallel()
 	b := newBudget(1 << 20)
-	small, large := &inbox{budget: b, cursors: 1}, &inbox{budget: b, cursors: 1}
+	small, large := &inbox{budget: b, tally: new(tally), cursors: 1}, &inbox{budget: b, tally: new(tally), cursors: 1}
 	for range 100 {
 		small.put(make([]byte, 100))
 		large.put(make([]byte, 50_000))

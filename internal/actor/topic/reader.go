@@ -19,6 +19,7 @@ type reader struct {
 	keys    map[string]*inbox
 	byID    map[uint64]*inbox
 	lastID  uint64
+	tally   tally
 	sources map[identity.UUID]*source   // By publisher.
 	ended   map[identity.UUID]time.Time // By publisher.
 }
@@ -119,7 +120,7 @@ func (r *reader) acquire(key string) *inbox {
 	k := r.keys[key]
 	if k == nil {
 		r.lastID++
-		k = &inbox{budget: &r.hub.budget, id: r.lastID, key: key}
+		k = &inbox{budget: &r.hub.budget, tally: &r.tally, id: r.lastID, key: key}
 		r.keys[key], r.byID[k.id] = k, k
 		for _, s := range r.sources {
 			s.toggle(k)

@@ -20,10 +20,12 @@ type Subscription struct {
 	inbox    *inbox
 	unwatch  func() bool // Stops waiting for the end of ctx.
 	isUsed   atomic.Bool
+	held     atomic.Int64 // While it is among the holders of its tally, the values that its loop has yet to get.
 
 	// The mutex of the hub guards what follows.
 	cursor   cursor
 	isClosed bool
+	isHolder bool
 	ending   error // Why it ends when the cursor has reached the index last.
 	last     uint64
 }
@@ -57,6 +59,7 @@ func (s *Subscription) close() {
 	defer h.mu.Unlock()
 	if !s.isClosed {
 		s.isClosed = true
+		s.reader.tally.release(s)
 		s.inbox.removeCursor(s.cursor)
 		s.reader.release(s.inbox)
 		if s.term != nil {
@@ -84,6 +87,8 @@ func (s *Subscription) Each(yield func(data []byte, lagged error) bool) (err err
 			if it.isGap {
 				s.reader.hub.node.Count.Lagged.Add(it.values)
 				lagged = &fault.Lagged{Missed: it.values}
+			} else if s.held.Load() > 0 {
+				s.held.Add(-1)
 			}
 			if !yield(driver.Clone(it.data), lagged) {
 				return nil
@@ -99,6 +104,8 @@ func (s *Subscription) next(into []item) ([]item, error) {
 	h := s.reader.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	tally := &s.reader.tally
+	tally.release(s)
 	for {
 		if s.ending == nil { // The values that have arrived come before the error.
 			s.ending, s.last = s.endCause(), s.inbox.end.index
@@ -107,7 +114,10 @@ func (s *Subscription) next(into []item) ([]item, error) {
 		case s.ctx.Err() != nil:
 			return nil, context.Cause(s.ctx)
 		case s.cursor.index < s.last:
-			return s.inbox.take(&s.cursor, into), nil
+			before := tally.waiting
+			into = s.inbox.take(&s.cursor, into)
+			tally.hold(s, before-tally.waiting)
+			return into, nil
 		case s.ending != nil:
 			return nil, s.ending
 		}

@@ -38,6 +38,10 @@ digits of the id of the job, the caller, and for how long. Pools that share a na
 their jobs: above the nodes is what they do together. "direct to" names the nodes that a
 node reaches without NATS.
 
+Pools, Go actors, kinds of entities and topics that have work also get a row: what runs
+and waits now, and what has ended in the last minute and hour. "-" stands for a figure
+that is unknown. Ended jobs show within 10 seconds.
+
 Queued runs have a line for each name, even if no pool has it. A pool counts all queued
 runs of one owner as one waiting job.
 
@@ -79,6 +83,8 @@ type snapshot struct {
 	nodes    httpapi.Nodes
 	actors   httpapi.Actors
 	contexts httpapi.Contexts
+	work     httpapi.Pools
+	workErr  error // why work is unknown, or nil
 	queues   queue.Status
 	queueErr error // why queues is unknown, or nil
 	err      error // why the latest update failed, or nil
@@ -96,6 +102,7 @@ func (a *asker) fetch(ctx context.Context, c *httpapi.Client, fresh bool) (s sna
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { s.queues, s.queueErr = c.Queues(ctx) })
+	wg.Go(func() { s.work, s.workErr = c.Pools(ctx) })
 	s.contexts, err = c.Contexts(ctx, fresh)
 	wg.Wait()
 	return s, err
@@ -226,6 +233,9 @@ func (s *snapshot) lines(now time.Time) []string {
 	}
 	if totals := append(s.poolLines(), s.queueLines(now)...); len(totals) > 0 {
 		lines = append(append(lines, ""), totals...)
+	}
+	if table := s.workLines(); len(table) > 0 {
+		lines = append(append(lines, ""), table...)
 	}
 	direct := s.contexts.Direct.Names(s.nodes.Nodes)
 	for _, n := range s.nodes.Nodes {

@@ -209,11 +209,11 @@ func (p *Pool) schedule(j *job) error {
 	return err
 }
 
-// settle logs and counts the ended job j. It returns why j has failed, if it has, and the error for its caller.
+// settle logs the ended job j. It returns why j has failed, if it has, and the error for its caller.
 func (p *Pool) settle(j *job) (failure, err error) {
 	defer j.passFacts()
+	j.passTimes()
 	if err := j.snoozed(); err != nil {
-		p.meter.tally.add(j, nil)
 		return nil, err
 	}
 	err = p.outcome(j)
@@ -226,10 +226,9 @@ func (p *Pool) settle(j *job) (failure, err error) {
 		// true forbids a retry, so no delay is given.
 		j.tracker.setRetryHint(true, 0)
 	}
-	// A failure is counted, and cancels the job's unfinished calls. Unlike err, it includes the nonzero exit status of
+	// A failure cancels the job's unfinished calls. Unlike err, it includes the nonzero exit status of
 	// an exec, and is nil if the job never had a worker.
 	failure = j.failure(err)
-	p.meter.tally.add(j, failure)
 	// If the worker keeps the state of one key (an entity), the error must also say when that state is lost.
 	if p.entity != nil {
 		return failure, p.entity.explain(j, err)
@@ -252,8 +251,8 @@ func (p *Pool) findRun(j *job, caller identity.UUID) {
 	}
 }
 
-// failure returns why j failed, or nil, given the error err that its caller gets. A failure is counted in the
-// statistics, and cancels the unfinished calls that j made. A job that never had a worker did not fail. A nonzero exit
+// failure returns why j failed, or nil, given the error err that its caller gets. A failure cancels the unfinished
+// calls that j made. A job that never had a worker did not fail. A nonzero exit
 // status is a failure, although the caller of an exec gets it as a result.
 func (j *job) failure(err error) error {
 	switch {

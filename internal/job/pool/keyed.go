@@ -125,8 +125,6 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 // other actors, one for each key that callers name.
 func (k *Keyed) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	k.host.Store(&actor)
-	// Registrars take all counts of a new actor for new jobs, so the counts start at zero.
-	k.meter.tally.reset()
 	// The concurrency is 1, because the worker of a key runs one job at a time.
 	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
 	k.mu.Lock()

@@ -20,7 +20,6 @@ type meter struct {
 	name  attribute.KeyValue                        // The attribute that every measurement has.
 	kill  metric.Float64Histogram                   // How long it took to end workers.
 	rungs [process.Killed + 1][]metric.RecordOption // The attribute for each step of the ladder.
-	tally tally
 
 	mu   sync.Mutex   // Guards what follows. Held before the pool's mu.
 	read func() Stats // nil after Close.

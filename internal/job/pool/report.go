@@ -19,8 +19,6 @@ type reporter struct {
 // ReportAs adds the state of the pool, and how its workers end, to the journal of n until
 // Close. actor is the pool's actor on n.
 func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
-	// Registrars take all counts of a new actor for new jobs, so the counts start at zero.
-	p.meter.tally.reset()
 	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
 	p.mu.Lock()
 	previous := p.reporter.removeFromJournal

@@ -167,19 +167,15 @@ func TestTracker_connectsAWorkerWithItsRun(t *testing.T) {
 	})
 }
 
-// checkSnooze checks that the worker has declared requeue_on_drain, and that its snooze is no failure.
+// checkSnooze checks that the worker has declared requeue_on_drain, and that its snooze is reported.
 func (s *fixture) checkSnooze(to *cluster.Portal) {
 	if !s.pool.RunPolicy("work").RequeueOnDrain {
 		s.Error("the policy lacks RequeueOnDrain")
 	}
-	s.pool.meter.tally.reset()
 	ctx, tracker := s.track("Stop")
 	_, err := cluster.Func[string, any]("work").Call(ctx, to, "snooze")
 	if e, ok := errors.AsType[*cluster.RemoteError](err); !ok || e.Type != attempt.SnoozedType || reported(tracker) != "2/3 Stop false 1m0s" {
 		s.Errorf("a snooze ends with %v, and has reported %q", err, reported(tracker))
-	}
-	if got := s.pool.meter.tally.read(nil)[0]; got.Ended != 1 || got.Failed != 0 {
-		s.Errorf("a snooze counts as %+v", got)
 	}
 }
 

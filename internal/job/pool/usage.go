@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
@@ -62,11 +63,22 @@ func (p *Pool) countCPU(w *proc) {
 	}
 }
 
+// passTimes tells the node, which counts the ended job j, when that has got its worker and how long its run had waited.
+func (j *job) passTimes() {
+	var due time.Time
+	if j.tracker != nil {
+		due = j.tracker.attempt.Due
+	}
+	if s := driver.Running(j.ctx); s != nil {
+		s.Began(j.began, due)
+	}
+}
+
 // describeWork returns what waits in the pool, and if withJobs is set, what runs.
 //
 // A backlog, a caller with many jobs that may wait at several pools, is listed under its id, so that the reports of
 // those pools can be compared. Of the other waits, only the longest is reported. A pool that serves one key of a
-// [Keyed] (p.entity is set) leaves out the finished jobs, which are counted for all keys together.
+// [Keyed] (p.entity is set) leaves out its endpoints. The node adds the counts of ended jobs.
 func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -92,7 +104,9 @@ func (p *Pool) describeWork(withJobs bool) (w work.Pool) {
 	}
 	// entrance, the set of endpoints, is nil until the first worker is ready.
 	if p.entity == nil && p.entrance != nil {
-		w.Ends = p.meter.tally.read(p.entrance.serves)
+		for _, d := range p.entrance.serves {
+			w.Ends = append(w.Ends, work.Ends{Endpoint: d.Name})
+		}
 	}
 	if withJobs {
 		for _, worker := range p.workers {
@@ -151,8 +165,5 @@ func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
 		}
 	}
 	sum.Waits = []work.Wait{{Age: work.LongestWait(sum.Waits)}}
-	// These are the counts of finished jobs. k has no declared endpoints to pass, so only those that had a job are
-	// listed.
-	sum.Ends = k.meter.tally.read(nil)
 	return sum
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
@@ -50,7 +51,20 @@ func TestDescribeWork_marksSharedWorkersAndLeavesOutReservations(t *testing.T) {
 	}
 }
 
-func TestDescribeWork_countsEndedJobsByEndpoint(t *testing.T) {
+// counted waits until the node has counted so many jobs of an endpoint of the pool, and returns their counts.
+func (s *fixture) counted(endpoint string, ended int64) (counts work.Counts) {
+	s.Helper()
+	s.await("the count of "+endpoint, func() bool {
+		all := s.near.Internal(door.Key{}).Ends()["pool"].Ends
+		if i := slices.IndexFunc(all, func(e work.Ends) bool { return e.Endpoint == endpoint }); i >= 0 {
+			counts = all[i].Counts
+		}
+		return counts.Ended == ended
+	})
+	return counts
+}
+
+func TestPool_hasItsJobsCountedByItsNode(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Workers: 1}.as("worker"))
 	_, _ = cluster.Func[int, int]("double").Call(s.ctx(), s.to, 1)
@@ -61,12 +75,9 @@ func TestDescribeWork_countsEndedJobsByEndpoint(t *testing.T) {
 	s.await("a running job", func() bool { return s.pool.Stats().Running == 1 })
 	stop()
 	wg.Wait()
-	want := map[string]work.Counts{"double": {Ended: 1}, "fail": {Ended: 1, Failed: 1}, "linger": {Ended: 1}, "pid": {}}
-	s.await("the counts", func() bool {
-		ends := slices.DeleteFunc(s.pool.describeWork(false).Ends, func(e work.Ends) bool {
-			counts, ok := want[e.Endpoint]
-			return !ok || counts != e.Counts
-		})
-		return len(ends) == len(want)
-	})
+	for endpoint, failed := range map[string]int64{"double": 0, "fail": 1, "linger": 0} {
+		if got := s.counted(endpoint, 1); got.Failed != failed || got.Timed != 1 {
+			t.Errorf("%s counts as %+v, want %d failed, and its time", endpoint, got, failed)
+		}
+	}
 }

@@ -1,4 +1,4 @@
-// Package calls says which calls are the work of users, and counts who calls whom.
+// Package calls says which calls are the work of users, and counts them by function and by caller.
 //
 // A failed call is recorded once, by whoever has waited for it: a gateway or command, the manager of a run, or else the
 // node of the Go caller. Only that side learns of lost nodes. Calls are counted by the node of their actor instead,

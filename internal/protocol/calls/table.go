@@ -6,6 +6,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 const (
@@ -30,18 +31,21 @@ type Counts struct {
 	IsPartial bool  `cbor:"2,keyasint,omitempty"` // The table was full, so calls may be missing.
 }
 
-// A Table counts the calls of the current period, and keeps those of the one before. The entities of a kind count as one
-// actor, and so do the callers with one owner. The zero value is ready. A Table is not safe for concurrent use.
+// A Table counts the work of all actors of a node, be they pools or Go code: by function, and by caller. It has the
+// callers of the current period and of the one before. The entities of a kind count as one actor, and so do the callers
+// with one owner. The zero value is ready. A Table is not safe for concurrent use.
 type Table struct {
 	began             time.Time
 	current, previous generation
+	ends              endTable
 	// recent spares most calls the hashing of their names, which would show in the rate of calls within a node.
 	recent [256]cachedRow
 }
 
 type cachedRow struct {
 	key
-	row *Row // nil if such calls are not counted.
+	row      *Row         // nil if it has found no room.
+	function *work.Counts // nil if such calls are not counted.
 }
 
 type key struct{ actor, caller, endpoint string }
@@ -53,24 +57,38 @@ type generation struct {
 	isPartial bool
 }
 
-// Add counts ended calls, of which some have failed. It ignores internal endpoints.
-func (t *Table) Add(actor, caller *identity.ActorID, endpoint string, calls, failed uint64) {
+// Add counts ended calls, of which some have failed. It returns the counts of their function, to which the caller may add
+// times at once. It ignores internal endpoints, and returns nil for them.
+func (t *Table) Add(actor, caller *identity.ActorID, endpoint string, calls, failed uint64) *work.Counts {
 	c := &t.recent[(uint(actor.UUID[15]^caller.UUID[15])+uint(len(endpoint)))%uint(len(t.recent))]
 	if c.actor != actor.Name || c.caller != caller.Name || c.endpoint != endpoint {
 		k := key{actorname.Queue(actor.Name), actorname.Queue(spread.OwnerOf(caller.Name)), endpoint}
 		if c.key != k { // The cache has no keys of entities, because they would displace each other.
-			c.key, c.row = k, t.current.row(k)
+			*c = t.lookUp(k)
 		}
 	}
 	if c.row != nil {
 		c.row.Calls += calls
 		c.row.Failed += failed
 	}
+	if c.function != nil {
+		c.function.Ended += int64(calls)
+		c.function.Failed += int64(failed)
+	}
+	return c.function
+}
+
+// lookUp returns where the calls of k count.
+func (t *Table) lookUp(k key) cachedRow {
+	if IsInternal(k.actor, k.endpoint) {
+		return cachedRow{key: k}
+	}
+	return cachedRow{k, t.current.row(k), t.ends.countsOf(k.actor, spread.Function(k.endpoint))}
 }
 
 // row returns the row in which the calls of k count, or nil.
 func (g *generation) row(k key) *Row {
-	if r := g.rows[k]; r != nil || IsInternal(k.actor, k.endpoint) {
+	if r := g.rows[k]; r != nil {
 		return r
 	}
 	if g.rows == nil {
@@ -91,12 +109,15 @@ func (g *generation) row(k key) *Row {
 	return g.rows[k]
 }
 
-// Tick begins a new period if one is due. That makes room for new names.
+// Tick forgets idle names, and begins a new period if one is due. That makes room for new names.
 func (t *Table) Tick(now time.Time) {
+	if t.ends.sweep(now) {
+		clear(t.recent[:])
+	}
 	if t.began.IsZero() {
 		t.began = now
 	} else if now.Sub(t.began) >= period {
-		*t = Table{began: now, previous: t.current}
+		*t = Table{began: now, previous: t.current, ends: t.ends}
 	}
 }
 

@@ -12,12 +12,35 @@ type Pool struct {
 	Waiting float64 `cbor:"1,keyasint,omitempty"`
 	Waits   []Wait  `cbor:"2,keyasint,omitempty"` // The longest first.
 	Jobs    []Job   `cbor:"3,keyasint,omitempty"` // The oldest first. Only on request.
-	Ends    []Ends  `cbor:"4,keyasint,omitempty"` // Since the pool's start.
+	Ends    []Ends  `cbor:"4,keyasint,omitempty"` // Since CountID was made, or else since the pool's start.
+	// CountID names the count that Ends belong to. A node that begins to count a name anew makes a new one.
+	CountID identity.UUID `cbor:"5,keyasint,omitzero"`
 }
 
-// MaxEnds is for how many endpoints a pool counts jobs.
+// An Actor says what waits, runs and has ended on one node for a name that no pool has there: that of Go actors, of
+// [TopicPrefix] and a topic, or "entity:KIND". Without a CountID, the node has counted no ended job.
+type Actor struct {
+	Name    string `cbor:"1,keyasint"`
+	Running int    `cbor:"2,keyasint,omitempty"`
+	Work    Pool   `cbor:"3,keyasint"`
+}
+
+// Actors are the names with work on one node.
+type Actors struct {
+	All []Actor `cbor:"1,keyasint,omitempty"`
+	// IsPartial says that the node has too many names. One that is missing or has no CountID may have had work.
+	IsPartial bool `cbor:"2,keyasint,omitempty"`
+}
+
+// The work of a topic is that of its subscriptions.
+const (
+	TopicPrefix  = "topic:"        // Begins the name under which that work counts.
+	ReaderPrefix = "topic-reader:" // Begins the name that the registry has for a node with subscriptions.
+)
+
+// MaxEnds is for how many endpoints of a name a node counts jobs.
 //
-// Limit (history): Functions of a pool that the dashboard plots: {}. Further ones count only for their pool.
+// Limit (history): Functions of a pool or actor that the dashboard plots: {}. Further ones count only in its total.
 const MaxEnds = 256
 
 // Ends counts the jobs of one endpoint.
@@ -26,13 +49,28 @@ type Ends struct {
 	Counts
 }
 
-// Counts counts jobs that have ended in workers.
+// Counts counts jobs that have ended; see [Outcome].
 type Counts struct {
 	Ended    int64 `cbor:"2,keyasint,omitempty"`
 	Failed   int64 `cbor:"3,keyasint,omitempty"`
 	Runs     int64 `cbor:"4,keyasint,omitempty"` // The jobs of runs among Ended.
 	WaitedMS int64 `cbor:"5,keyasint,omitempty"` // How long those had waited, all together.
+	Timed    int64 `cbor:"6,keyasint,omitempty"` // For how many jobs TookUS stands. It is an estimate of those that had begun.
+	TookUS   int64 `cbor:"7,keyasint,omitempty"` // How long they ran in microseconds, all together.
 }
+
+// An Outcome says how a job has ended. A job is a call, a task, a message, an attempt of a run, or a value of a topic for
+// one subscription. Work that was refused is none.
+type Outcome uint8
+
+// The outcomes. docs/monitoring.md explains them.
+const (
+	Succeeded Outcome = iota
+	Failed            // Also by a deadline, or by the loss of its caller's node.
+	Canceled
+	Snoozed
+	Outcomes = iota // How many there are.
+)
 
 // Add adds other to c.
 func (c *Counts) Add(other Counts) {
@@ -40,11 +78,16 @@ func (c *Counts) Add(other Counts) {
 	c.Failed += other.Failed
 	c.Runs += other.Runs
 	c.WaitedMS += other.WaitedMS
+	c.Timed += other.Timed
+	c.TookUS += other.TookUS
 }
 
 // Since returns what c has more than earlier.
 func (c Counts) Since(earlier Counts) Counts {
-	return Counts{max(0, c.Ended-earlier.Ended), max(0, c.Failed-earlier.Failed), max(0, c.Runs-earlier.Runs), max(0, c.WaitedMS-earlier.WaitedMS)}
+	return Counts{
+		max(0, c.Ended-earlier.Ended), max(0, c.Failed-earlier.Failed), max(0, c.Runs-earlier.Runs),
+		max(0, c.WaitedMS-earlier.WaitedMS), max(0, c.Timed-earlier.Timed), max(0, c.TookUS-earlier.TookUS),
+	}
 }
 
 // AddEnds adds e to the item of all with its endpoint, or appends it.

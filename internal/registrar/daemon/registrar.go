@@ -24,6 +24,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/handover"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
@@ -241,7 +242,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 		Links: links, Trouble: r.cfg.Fitness.Trouble, RegistryTroubles: r.registryTroubles,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.mounts(),
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
-		Pools: r.journal.Pools, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
+		Pools: r.askWork, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServerFunc(),
 		Servers: serverAdmin{r}, Meters: r.cfg.Meters, StoreMeter: r.storeMeter, Outcomes: r.outcomes, FailingFunctions: r.history.FailingFunctions,
 	})
@@ -472,4 +473,9 @@ func (r *registrar) isReady() error {
 		return fmt.Errorf("its NATS is not linked to that of registrar %s yet", name)
 	}
 	return nil
+}
+
+// askWork asks a node for the work of its pools and other actors.
+func (r *registrar) askWork(ctx context.Context, node identity.UUID, jobsOf string) ([]journal.PoolLoad, *work.Actors, error) {
+	return journal.Internal(door.Key{}).AskWork(ctx, r.journal, node, jobsOf)
 }

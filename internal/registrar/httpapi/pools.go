@@ -18,14 +18,14 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Pools lists the pools and the queues of the cluster by name.
+// Pools lists the pools, the queues, and the Go actors, kinds of entities and topics that have had work, by name.
 type Pools struct {
 	Head
 	Pools      []NamedPool       `json:"pools" doc:"Sorted by name."`
 	QueueError string            `json:"queue_error,omitempty" doc:"Why queued runs are not counted."`
 	QueueHold  string            `json:"queue_hold,omitempty" doc:"Why runs are on hold. Absent if none is."`
 	QueueLasts *bool             `json:"queue_lasts,omitempty" doc:"Whether the queue is on a disk or in a database. Absent if there is a queue_error."`
-	Silent     []identity.NodeID `json:"silent,omitempty" doc:"Nodes that may have pools, and did not answer in time."`
+	Silent     []identity.NodeID `json:"silent,omitempty" doc:"Nodes that may have pools or actors, and did not answer in time."`
 
 	QueueBytes    int64 `json:"queue_bytes,omitempty" doc:"How much room all queued runs take."`
 	QueueMaxBytes int64 `json:"queue_max_bytes,omitempty" doc:"At this size, further runs are refused."`
@@ -33,17 +33,21 @@ type Pools struct {
 	Unknown []queue.SilentNode `json:"unknown,omitempty" doc:"The nodes whose runs are unknown, of any pool."`
 }
 
-// A NamedPool sums up the pools and the queued runs of one name.
+// A NamedPool sums up the work of one name: that of its pools, Go actors, entities or subscriptions, and its queued runs.
 type NamedPool struct {
-	Name        string         `json:"name" doc:"A pool with per_key has kind: before its name."`
+	Name        string         `json:"name" doc:"A pool with per_key and a kind of entities have kind: before their names, and a topic has topic:."`
+	Type        string         `json:"type,omitempty" enum:"pool,actor,entity,topic" doc:"What does the work. Only a pool has workers. Absent if that is unknown."`
 	Workers     int            `json:"workers" doc:"How many workers the pools can have."`
 	Busy        int            `json:"busy" doc:"Workers that have a job."`
 	Idle        int            `json:"idle" doc:"Workers that wait for one."`
-	Waiting     int            `json:"waiting" doc:"Jobs that wait at their callers or at the pools, and queued runs that are due. Each counts once."`
-	Running     int            `json:"running" doc:"Jobs and runs that have a worker. Without a pool, the runs from the queue that nodes have."`
-	WaitSeconds *float64       `json:"wait_seconds,omitempty" doc:"How long the oldest of them has waited, or 0 if none waits. Absent if only nodes of earlier releases know it."`
+	Waiting     int            `json:"waiting" doc:"Jobs that wait at their callers, at the pools or in mailboxes, values that subscriptions have yet to read, and queued runs that are due. Each counts once."`
+	Running     int            `json:"running" doc:"Jobs and runs that have a worker, or whose handler runs. If uncounted is set, only the runs from the queue that nodes have."`
+	WaitSeconds *float64       `json:"wait_seconds,omitempty" doc:"How long the oldest of them has waited, or 0 if none waits. Absent if it is unknown, as for a topic."`
 	Down        int            `json:"down,omitempty" doc:"How many of the pools have no working worker, or cannot store the files of jobs."`
-	Partial     bool           `json:"partial,omitempty" doc:"A node with such a pool is silent, so the numbers may be too low."`
+	Partial     bool           `json:"partial,omitempty" doc:"A node with that name is silent or does not count its work, so the numbers may be too low."`
+	Uncounted   bool           `json:"uncounted,omitempty" doc:"That holds for all of its nodes, so only its queued runs are known."`
+	LastMinute  *JobCounts     `json:"last_minute,omitempty" doc:"The sum of the samples of the last minute. Absent if none has counts."`
+	LastHour    *JobCounts     `json:"last_hour,omitempty" doc:"The same for the last hour."`
 	Queue       *queue.Queue   `json:"queue,omitempty" doc:"The queued runs, if runs are accepted for the name."`
 	Nodes       []journal.Pool `json:"nodes" doc:"The pools. Their waiting and share leave out queued runs."`
 	History     []PoolSample   `json:"history,omitempty" doc:"With history=true: a sample for every 10 seconds of the last hour, the oldest first. Times of which this registrar knows nothing have none."`
@@ -54,7 +58,7 @@ type NamedPool struct {
 	ends []work.Ends
 }
 
-// A PoolJob is a job or a run that has a worker.
+// A PoolJob is a job or a run that has a worker, or whose handler runs.
 type PoolJob struct {
 	Job         identity.UUID `json:"job" doc:"The id of the job or the run, as its client knows it."`
 	Run         bool          `json:"run,omitempty" doc:"It is a run."`
@@ -63,7 +67,7 @@ type PoolJob struct {
 	Node        string        `json:"node" doc:"The name of the worker's node."`
 	Endpoint    string        `json:"endpoint"`
 	Since       time.Time     `json:"since" doc:"When it got its worker. On nodes of earlier releases, when it was sent there."`
-	CPUSeconds  *float64      `json:"cpu_seconds,omitempty" doc:"Processor time in user and system mode of the worker and all its descendants, including those that have ended, in steps of 0.01. It counts from the start of a program (protocol lines), and otherwise from 50 ms after the start of the job. Absent if it is unknown, as on other systems than Linux and on nodes of earlier releases."`
+	CPUSeconds  *float64      `json:"cpu_seconds,omitempty" doc:"Processor time in user and system mode of the worker and all its descendants, including those that have ended, in steps of 0.01. It counts from the start of a program (protocol lines), and otherwise from 50 ms after the start of the job. Absent if it is unknown, as for Go actors, on other systems than Linux and on nodes of earlier releases."`
 	MemoryBytes int64         `json:"memory_bytes,omitempty" doc:"Resident memory of the worker and all its descendants now, including what the worker had before the job. Pages that they share count once. Absent if it is unknown."`
 	Shared      bool          `json:"shared,omitempty" doc:"The worker has had other jobs at the same time, which both figures include."`
 }
@@ -72,13 +76,13 @@ type PoolJob struct {
 const maxPoolJobs = 1000
 
 func poolsOperation() huma.Operation {
-	op := readOperation("list-pools", "/v1/pools", "List pools with their queues")
+	op := readOperation("list-pools", "/v1/pools", "List pools and Go actors with their queues")
 	op.Description = "The numbers may be up to a second old. Each registrar keeps its own history, which begins at its start."
 	return op
 }
 
 type poolsInput struct {
-	Name     string `query:"name" maxLength:"255" doc:"Only the pool of this name, with its running jobs. The list is empty if there is none."`
+	Name     string `query:"name" maxLength:"255" doc:"Only this name, with its running jobs. entity:KIND stands for kind:KIND. The list is empty if there is none."`
 	History  bool   `query:"history" doc:"Add the samples of the last hour."`
 	Function string `query:"function" maxLength:"255" doc:"With history=true: the samples count only the ended jobs of this endpoint."`
 }
@@ -87,12 +91,14 @@ type poolsInput struct {
 // share one poll of the nodes.
 func (s *Server) listPools(_ context.Context, in *poolsInput) (*headed[Pools], error) {
 	v := s.currentView()
+	in.Name = actorname.Consumer(in.Name)
 	list := s.pools.shared(in.Name, func() Pools { return s.describePools(in.Name) })
 	// Staleness is the age of the registry's data about nodes. These numbers come from a poll, so it is zero.
 	list.Head = v.headWithStaleness(0)
 	if in.History {
 		list.Pools = s.pools.withHistory(list.Pools, in.Name, in.Function)
 	}
+	list.Pools = s.pools.withSums(list.Pools)
 	return answerWith(v, list.Head, list), nil
 }
 
@@ -118,8 +124,8 @@ func (s *Server) describePools(name string) Pools {
 	if name != "" {
 		list.Pools = slices.DeleteFunc(list.Pools, func(p NamedPool) bool { return p.Name != name })
 		for i := range list.Pools {
-			list.Pools[i].Jobs = s.poolJobs(found.pools)
-			list.Pools[i].ends = endpointsOf(found.pools, name)
+			list.Pools[i].Jobs = s.poolJobs(found.loads())
+			list.Pools[i].ends = endpointsOf(found.loads(), name)
 		}
 	}
 	return list
@@ -128,13 +134,16 @@ func (s *Server) describePools(name string) Pools {
 // A poolReport is what the nodes and the dispatcher have said at one moment.
 type poolReport struct {
 	pools    []journal.PoolLoad
+	others   []journal.PoolLoad  // The work outside of pools. It has no workers, and its actors have no UUID.
+	presence map[string]presence // By name, for those in the registry.
+	asked    string              // The name that is listed even if it has had no work.
 	silent   []identity.NodeID
 	missing  []string // The names of the pools that the silent nodes have had.
 	queue    queue.Status
 	queueErr error
 }
 
-// byName returns the totals for each name that has a pool or a queue, sorted by name. A name that an unresponsive node
+// byName returns the totals for each name that has a pool, a queue or work, sorted by name. A name that an unresponsive node
 // reported earlier is included, and marked as partial.
 func (s *poolReport) byName(now time.Time) []NamedPool {
 	pools, queues := make(map[string][]journal.PoolLoad), make(map[string]*queue.Queue)
@@ -146,12 +155,21 @@ func (s *poolReport) byName(now time.Time) []NamedPool {
 	}
 	missing := slices.Sorted(slices.Values(s.missing))
 	names := slices.Concat(missing, slices.Collect(maps.Keys(pools)), slices.Collect(maps.Keys(queues)))
+	others := make(map[string][]journal.PoolLoad)
+	for _, o := range s.others {
+		others[o.Actor.Name] = append(others[o.Actor.Name], o)
+		names = append(names, o.Actor.Name)
+	}
+	if _, isRegistered := s.presence[s.asked]; isRegistered {
+		names = append(names, s.asked)
+	}
 	slices.Sort(names)
 	list := []NamedPool{}
 	for _, name := range slices.Compact(names) {
 		sum := sumPools(pools[name], queues[name], now)
 		sum.Name = name
 		_, sum.Partial = slices.BinarySearch(missing, name)
+		sum.addOthers(others[name], s.presence[name])
 		list = append(list, sum)
 	}
 	return list
@@ -218,7 +236,7 @@ func (s *poolReport) samples(now time.Time) []NamedPool {
 	if s.queueErr != nil && !errors.Is(s.queueErr, queue.ErrNoQueue) {
 		return nil
 	}
-	return slices.DeleteFunc(s.byName(now), func(p NamedPool) bool { return p.Partial && len(p.Nodes) == 0 && p.Waiting == 0 })
+	return slices.DeleteFunc(s.byName(now), func(p NamedPool) bool { return p.Uncounted && len(p.Nodes) == 0 && p.Waiting == 0 })
 }
 
 // poolJobs returns the running jobs of pools, the oldest first, and at most maxPoolJobs.

@@ -9,23 +9,27 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// JobCounts counts the jobs and attempts that have ended in workers during some time.
+// JobCounts counts the jobs that have ended during some time. It is empty if they are unknown.
 type JobCounts struct {
-	Ended          int64    `json:"ended" doc:"Jobs that have ended in a worker. Each attempt of a run counts. Nodes of release 0.4 count none."`
-	Failed         int64    `json:"failed" doc:"Those that have failed or timed out. Canceled ones have not failed."`
+	Ended          *int64   `json:"ended,omitempty" doc:"Jobs that have ended and were not refused. Each attempt of a run counts. Absent if no node has counted them."`
+	Failed         *int64   `json:"failed,omitempty" doc:"Those that have failed or timed out. Canceled and snoozed ones have not failed."`
+	MeanSeconds    *float64 `json:"mean_seconds,omitempty" doc:"How long they ran on average, without their wait. Absent if none was timed."`
 	RunWaitSeconds *float64 `json:"run_wait_seconds,omitempty" doc:"How long the runs among them had waited on average, since they were due."`
 }
 
 // jobCountsOf converts c for the API. The average wait is omitted if none of the jobs was a run.
 func jobCountsOf(c work.Counts) JobCounts {
-	counts := JobCounts{Ended: c.Ended, Failed: c.Failed}
+	counts := JobCounts{Ended: &c.Ended, Failed: &c.Failed}
+	if c.Timed > 0 {
+		counts.MeanSeconds = new(float64(c.TookUS/c.Timed) / 1e6)
+	}
 	if c.Runs > 0 {
 		counts.RunWaitSeconds = new(float64(c.WaitedMS/c.Runs) / 1000)
 	}
 	return counts
 }
 
-// A PoolFunction is an endpoint of a pool, with its jobs of the last hour.
+// A PoolFunction is an endpoint of a pool or actor, with its jobs of the last hour.
 type PoolFunction struct {
 	Name string `json:"name"`
 	JobCounts
@@ -33,8 +37,10 @@ type PoolFunction struct {
 
 // An endCounter turns the totals that pools report into the jobs between two samples. It has no clock and no lock.
 type endCounter struct {
-	began time.Time // When it has begun to count.
-	pools map[identity.UUID]poolTotals
+	began time.Time                    // When it has begun to count.
+	pools map[identity.UUID]poolTotals // By countID.
+	// unsure has the names for which the latest call of since had to leave out jobs.
+	unsure map[string]bool
 }
 
 // poolTotals is the latest report of one pool.
@@ -53,14 +59,16 @@ func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][
 		c.pools = make(map[identity.UUID]poolTotals)
 	}
 	ended := make(map[string][]work.Ends)
+	c.unsure = make(map[string]bool)
 	for i := range pools {
 		p := &pools[i]
 		// The node omits the totals if its answer is too large. Keep the previous baseline.
 		if len(p.Work.Ends) == 0 {
+			c.unsure[p.Actor.Name] = c.unsure[p.Actor.Name] || p.IsOld
 			continue
 		}
-		before, isKnown := c.pools[p.Actor.UUID]
-		born := identity.Born(p.Actor.UUID)
+		before, isKnown := c.pools[countID(p)]
+		born := identity.Born(countID(p))
 		isNew := born.After(c.began) && now.Sub(born) < sampleAge
 		totals := poolTotals{now, make(map[string]work.Counts, len(p.Work.Ends))}
 		for _, e := range p.Work.Ends {
@@ -68,9 +76,11 @@ func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][
 			e.Counts = e.Since(before.ends[e.Endpoint])
 			if e.Ended > 0 && (isKnown || isNew) {
 				ended[p.Actor.Name] = work.AddEnds(ended[p.Actor.Name], e)
+			} else if e.Ended > 0 {
+				c.unsure[p.Actor.Name] = true
 			}
 		}
-		c.pools[p.Actor.UUID] = totals
+		c.pools[countID(p)] = totals
 	}
 	return ended
 }

@@ -50,12 +50,12 @@ func TestPoolSeries_countsEachFunction(t *testing.T) {
 		s.add(time.Unix(at, 0), []NamedPool{{Name: "p", ends: ends}})
 	}
 	now := time.Unix(3610, 0) // The first sample has expired.
-	if all, f := s.samplesOf("p", "", now)[0], s.samplesOf("p", "f", now)[0]; all.Ended != 7 || f.Ended != 3 || f.Failed != 1 || *f.RunWaitSeconds != 1.5 {
+	if all, f := s.samplesOf("p", "", now)[0], s.samplesOf("p", "f", now)[0]; *all.Ended != 7 || *f.Ended != 3 || *f.Failed != 1 || *f.RunWaitSeconds != 1.5 {
 		t.Errorf("the pool has %+v, and its function %+v", all, f)
 	}
 	got := ""
 	for _, f := range s.functionsOf(&NamedPool{Name: "p", ends: []work.Ends{{Endpoint: "unused"}}}, now) {
-		got += fmt.Sprintf("%s:%d/%d ", f.Name, f.Ended, f.Failed)
+		got += fmt.Sprintf("%s:%d/%d ", f.Name, *f.Ended, *f.Failed)
 	}
 	if want := "f:6/2 g:8/0 unused:0/0 "; got != want {
 		t.Errorf("got %s, want %s", got, want)

@@ -23,8 +23,8 @@ type PoolSample struct {
 	Time        time.Time `json:"time"`
 	Waiting     int       `json:"waiting"`
 	Running     int       `json:"running"`
-	WaitSeconds *float64  `json:"wait_seconds,omitempty" doc:"Absent if only nodes of earlier releases knew it."`
-	Partial     bool      `json:"partial,omitempty" doc:"A node with such a pool was silent, so the numbers may be too low."`
+	WaitSeconds *float64  `json:"wait_seconds,omitempty" doc:"Absent if it was unknown."`
+	Partial     bool      `json:"partial,omitempty" doc:"A node with that name was silent or did not count its work, so the numbers may be too low."`
 	JobCounts             // Since the previous sample.
 }
 
@@ -45,6 +45,7 @@ type point struct {
 	waiting, running int32
 	waitMS           int32 // Negative if it is unknown.
 	isPartial        bool
+	isUncounted      bool        // Its ended jobs are unknown.
 	ends             []work.Ends // Only endpoints of which a job has ended.
 }
 
@@ -118,7 +119,9 @@ func (s *poolSeries) samplesOf(name, function string, now time.Time) (samples []
 			continue
 		}
 		sample := PoolSample{Time: time.Unix(p.at, 0).UTC(), Waiting: int(p.waiting), Running: int(p.running), Partial: p.isPartial}
-		sample.JobCounts = jobCountsOf(sumOf(p.ends, function))
+		if !p.isUncounted {
+			sample.JobCounts = jobCountsOf(sumOf(p.ends, function))
+		}
 		// A negative wait means that it is unknown.
 		if p.waitMS >= 0 {
 			sample.WaitSeconds = new(float64(p.waitMS) / 1000)
@@ -126,6 +129,26 @@ func (s *poolSeries) samplesOf(name, function string, now time.Time) (samples []
 		samples = append(samples, sample)
 	}
 	return samples
+}
+
+// sumSince returns the jobs of a name in the samples after a time, or nil if none of these has counts.
+func (s *poolSeries) sumSince(name string, after time.Time) *JobCounts {
+	n := s.names[name]
+	if n == nil {
+		return nil
+	}
+	var sum work.Counts
+	isCounted := false
+	for _, p := range n.points {
+		if p.at > after.Unix() && !p.isUncounted {
+			sum.Add(sumOf(p.ends, ""))
+			isCounted = true
+		}
+	}
+	if !isCounted {
+		return nil
+	}
+	return new(jobCountsOf(sum))
 }
 
 // functionsOf returns the jobs of the last hour for each endpoint of pool, sorted by name. Current endpoints without
@@ -168,7 +191,7 @@ func sumOf(ends []work.Ends, endpoint string) (sum work.Counts) {
 // add appends a sample of pool, and drops the oldest samples beyond maxSamples. An unknown wait is stored as -1. ends
 // counts the jobs that ended since the previous sample, and Partial says that the numbers may be too low.
 func (n *nameSeries) add(now time.Time, pool *NamedPool) {
-	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial, ends: pool.ends}
+	p := point{at: now.Unix(), waiting: toInt32(float64(pool.Waiting)), running: toInt32(float64(pool.Running)), waitMS: -1, isPartial: pool.Partial, isUncounted: pool.Uncounted && len(pool.ends) == 0, ends: pool.ends}
 	if pool.WaitSeconds != nil {
 		// An int32 holds 24 days in milliseconds, and toInt32 caps a longer wait.
 		p.waitMS = toInt32(*pool.WaitSeconds * 1000)

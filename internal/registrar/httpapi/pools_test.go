@@ -30,6 +30,7 @@ type fleet struct {
 	nodes    []discovery.NodeRecord
 	actors   []discovery.Record
 	asked    map[string]int
+	reports  map[string]*work.Actors // By node. One without is of an earlier release.
 	isFrozen map[string]bool
 	queueErr error
 	notReady error
@@ -91,12 +92,12 @@ func (f *fleet) glance(context.Context) (s queue.Status, err error) {
 	return s, err
 }
 
-func (f *fleet) pools(ctx context.Context, node identity.UUID, _ string) (loads []journal.PoolLoad, err error) {
+func (f *fleet) pools(ctx context.Context, node identity.UUID, _ string) (loads []journal.PoolLoad, actors *work.Actors, err error) {
 	isFrozen := false
 	f.change(func() {
 		name := f.nodes[slices.IndexFunc(f.nodes, func(n discovery.NodeRecord) bool { return n.Node.UUID == node })].Node.Name
 		f.asked[name]++
-		isFrozen = f.isFrozen[name]
+		isFrozen, actors = f.isFrozen[name], f.reports[name]
 		for _, a := range f.actors {
 			if a.Actor.Node.UUID == node && strings.HasPrefix(a.Actor.Name, "pool") {
 				loads = append(loads, journal.PoolLoad{Pool: journal.Pool{Actor: a.Actor}, Work: work.Pool{Waiting: 1}})
@@ -105,9 +106,9 @@ func (f *fleet) pools(ctx context.Context, node identity.UUID, _ string) (loads 
 	})
 	if isFrozen {
 		<-ctx.Done()
-		return nil, ctx.Err()
+		return nil, nil, ctx.Err()
 	}
-	return loads, nil
+	return loads, actors, nil
 }
 
 // askedDuring returns how often each node is asked during do.

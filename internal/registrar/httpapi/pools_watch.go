@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -20,10 +21,10 @@ const (
 	settleTime = 5 * time.Second
 )
 
-// A poolWatch asks nodes for their pools, and keeps the samples of the last hour.
+// A poolWatch asks nodes for the work of their pools and other actors, and keeps the samples of the last hour.
 //
-// The registry does not say which actors are pools. So the watch asks each node that has a new actor, and after that
-// only those that have pools.
+// Nodes of earlier releases report only pools, and the registry does not say which actors are pools. So the watch asks such
+// a node when it has a new actor, and after that only if it has pools.
 type poolWatch struct {
 	cfg  *Config
 	ctx  context.Context // Of all questions, because requests share them.
@@ -38,22 +39,28 @@ type poolWatch struct {
 
 // A poolHost is a node that has actors.
 type poolHost struct {
-	seq       uint64    // That of its newest actor.
-	changed   time.Time // When seq was first seen.
-	isSettled bool      // It has answered a question that was sent settleTime after that.
-	names     []string  // Of the pools in its last answer.
+	seq        uint64          // That of its newest actor.
+	changed    time.Time       // When seq was first seen.
+	isSettled  bool            // It has answered a question that was sent settleTime after that.
+	names      []string        // Of the pools in its last answer.
+	others     []string        // The other names in that answer.
+	registered map[string]bool // Its names in the registry, as they are listed.
+
+	hasEverAnswered bool
+	countsActors    bool // Its last answer was about all its actors.
 }
 
-// mayHave reports whether the node may have a pool of that name, or any pool if name is empty. A node is unsettled
+// mayHave reports whether the node may report that name, or any if name is empty. A node is unsettled
 // after it registers an actor, which may be a pool that it has not reported yet.
 func (h *poolHost) mayHave(name string) bool {
 	if !h.isSettled {
 		return true
 	}
 	if name == "" {
-		return len(h.names) > 0
+		return len(h.names)+len(h.others) > 0 || h.countsActors && len(h.registered) > 0
 	}
-	return slices.Contains(h.names, name)
+	isReported := slices.Contains(h.names, name) || slices.Contains(h.others, name)
+	return isReported || h.countsActors && h.registered[name]
 }
 
 // A sharedPools is the answer for all requests that come while it is made, or within pollAge after that.
@@ -89,9 +96,13 @@ func (w *poolWatch) sample() {
 		samples := found.samples(time.Now())
 		// The counter returns each ended job only once. Without samples, leave these jobs for the next tick.
 		if len(samples) > 0 {
-			ended := counter.since(now, found.pools)
+			ended := counter.since(now, found.loads())
 			for i := range samples {
-				samples[i].ends = ended[samples[i].Name]
+				p := &samples[i]
+				p.ends = ended[p.Name]
+				if counter.unsure[p.Name] {
+					p.Partial, p.Uncounted = true, true
+				}
 			}
 		}
 		w.mu.Lock()
@@ -148,6 +159,19 @@ func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []Name
 	return pools
 }
 
+// withSums returns a copy of pools with their jobs of the last minute and hour.
+func (w *poolWatch) withSums(pools []NamedPool) []NamedPool {
+	now := time.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	pools = slices.Clone(pools)
+	for i := range pools {
+		p := &pools[i]
+		p.LastMinute, p.LastHour = w.series.sumSince(p.Name, now.Add(-time.Minute)), w.series.sumSince(p.Name, now.Add(-sampleAge))
+	}
+	return pools
+}
+
 // collect concurrently reads the state of the queue with look, and polls the nodes that may have a pool of that name,
 // or any pool if name is empty. Nodes that are not up or do not answer are reported as silent.
 //
@@ -157,11 +181,12 @@ func (w *poolWatch) withHistory(pools []NamedPool, name, function string) []Name
 func (w *poolWatch) collect(name string, look func(context.Context) (queue.Status, error)) *poolReport {
 	ctx, stop := context.WithTimeout(w.ctx, pollTimeout)
 	defer stop()
-	report := new(poolReport)
+	report := &poolReport{presence: make(map[string]presence), asked: name}
 	var asking sync.WaitGroup
 	asking.Go(func() { report.queue, report.queueErr = look(ctx) })
 	begun, nodes := time.Now(), w.nodesFor(name)
 	pools, hasAnswered := make([][]journal.PoolLoad, len(nodes)), make([]bool, len(nodes))
+	actors := make([]*work.Actors, len(nodes))
 	slots := make(chan struct{}, poolWorkers)
 	for i := range nodes {
 		if nodes[i].State != discovery.StateUp {
@@ -173,14 +198,16 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 			limited, stop := context.WithTimeout(ctx, poolTimeout)
 			defer stop()
 			// The node returns all its pools. The name only selects the one whose jobs are listed.
-			loads, err := w.cfg.Pools(limited, nodes[i].Node.UUID, name)
-			pools[i], hasAnswered[i] = loads, err == nil
+			var err error
+			pools[i], actors[i], err = w.cfg.Pools(limited, nodes[i].Node.UUID, name)
+			hasAnswered[i] = err == nil
 		})
 	}
 	asking.Wait()
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	unheard := maps.Clone(w.hosts)
 	for i := range nodes {
 		h := w.hosts[nodes[i].Node.UUID]
 		if h == nil { // The node has left meanwhile.
@@ -196,6 +223,12 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 			h.names = append(h.names, pools[i][j].Actor.Name)
 		}
 		report.pools = append(report.pools, pools[i]...)
+		h.others, h.hasEverAnswered, h.countsActors = report.addActors(nodes[i].Node, actors[i]), true, actors[i] != nil
+		report.addPresence(h, true, actors[i])
+		delete(unheard, nodes[i].Node.UUID)
+	}
+	for _, h := range unheard {
+		report.addPresence(h, false, nil)
 	}
 	return report
 }
@@ -229,13 +262,17 @@ func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
 // is then not trusted, so no poll skips the node. mu is held.
 func (w *poolWatch) noteActors(actors []discovery.Record) {
 	now := time.Now()
+	for _, h := range w.hosts {
+		clear(h.registered)
+	}
 	for i := range actors {
 		a := &actors[i]
 		h := w.hosts[a.Actor.Node.UUID]
 		if h == nil {
-			h = &poolHost{changed: now}
+			h = &poolHost{changed: now, registered: make(map[string]bool)}
 			w.hosts[a.Actor.Node.UUID] = h
 		}
+		h.registered[listedName(a.Actor.Name)] = true
 		// Seq grows with each registration on a node, so a higher one means a new actor.
 		if a.Seq > h.seq {
 			h.seq = a.Seq

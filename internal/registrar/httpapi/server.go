@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/lookup"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
@@ -58,7 +59,7 @@ type Config struct {
 	// GlanceAtQueue is Queue for the history of pools, as [queue.Client.Glance] is. If nil, that has no queued runs.
 	GlanceAtQueue func(ctx context.Context) (queue.Status, error)
 	// Pools asks a node for its pools, as [journal.Collector.Pools] does. If nil, there are none.
-	Pools func(ctx context.Context, node identity.UUID, jobsOf string) ([]journal.PoolLoad, error)
+	Pools func(ctx context.Context, node identity.UUID, jobsOf string) ([]journal.PoolLoad, *work.Actors, error)
 	// Backups serves /v1/backup. If nil, there are none.
 	Backups Backups
 	// DeclareDead is that of the history. If nil, there are no runs to lose.
@@ -151,7 +152,9 @@ func (c Config) withDefaults() Config {
 		c.GlanceAtQueue = func(context.Context) (queue.Status, error) { return queue.Status{}, queue.ErrNoQueue }
 	}
 	if c.Pools == nil {
-		c.Pools = func(context.Context, identity.UUID, string) ([]journal.PoolLoad, error) { return nil, nil }
+		c.Pools = func(context.Context, identity.UUID, string) ([]journal.PoolLoad, *work.Actors, error) {
+			return nil, nil, nil
+		}
 	}
 	if c.Ready == nil {
 		c.Ready = func() error { return nil }

@@ -86,6 +86,8 @@ type Attempt struct {
 	Awaited         *attempt.Awaited `cbor:",omitempty"`
 	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.
 	Timeout time.Duration
+	// Due is since when the run has waited. It is not sent, because older nodes would refuse it.
+	Due time.Time `cbor:"-" json:"-"`
 }
 
 // A Report is the state of a slot.

@@ -123,7 +123,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 func (m *Manager) goAttempt(r *run, spec *job.Spec) *goworker.Attempt {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick}
+	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick, Due: r.due()}
 	if after := r.after(); after != (worker.After{}) {
 		a.After, a.Awaited = new(attempt.After(after)), r.awaited()
 	}

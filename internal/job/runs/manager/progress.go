@@ -23,17 +23,22 @@ func (m *Manager) track(r *run) *pool.Tracker {
 	if p == nil {
 		return nil
 	}
-	// The first attempt may have the number 0. A run is due when it was submitted, unless it was delayed.
-	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick, Due: r.Run.Since}
-	if r.Run.NotBefore.After(a.Due) {
-		a.Due = r.Run.NotBefore
-	}
+	// The first attempt may have the number 0.
+	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick, Due: r.due()}
 	a.OnOutput = func(o job.Output) { m.print(r, o) }
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
 	a.After, a.Awaited = r.after(), r.awaited()
 	a.MayMove = r.mayMove()
 	a.IsStrict = r.deployWait > 0
 	return p.Track(r.Run.By, r.id, a)
+}
+
+// due returns since when r waits: since it was submitted, unless it was delayed. The manager's lock is held.
+func (r *run) due() time.Time {
+	if r.Run.NotBefore.After(r.Run.Since) {
+		return r.Run.NotBefore
+	}
+	return r.Run.Since
 }
 
 // after says how the work has ended for which r has waited. It is zero if there was none. The manager's lock is held.

@@ -70,15 +70,15 @@ func TestPage_showsNoInternalNames(t *testing.T) {
 func TestPage_plotsTheJobsOfAFunction(t *testing.T) {
 	t.Parallel()
 	site := withAnswer(t, "/v1/pools", func(r *http.Request) any {
-		counts := map[string]httpapi.JobCounts{"": {Ended: 600}, "<b>ocr": {Ended: 30, Failed: 3, RunWaitSeconds: new(25.0)}}
+		counts := map[string]httpapi.JobCounts{"": {Ended: new(int64(600)), Failed: new(int64(0))}, "<b>ocr": {Ended: new(int64(30)), Failed: new(int64(3)), RunWaitSeconds: new(25.0)}}
 		return httpapi.Pools{Pools: []httpapi.NamedPool{{
-			Name: "docs", Functions: []httpapi.PoolFunction{{Name: "<b>ocr", JobCounts: counts["<b>ocr"]}},
+			Name: "docs", LastHour: new(counts[""]), Functions: []httpapi.PoolFunction{{Name: "<b>ocr", JobCounts: counts["<b>ocr"]}},
 			History: []httpapi.PoolSample{{Time: time.Now(), JobCounts: counts[r.FormValue("function")]}},
 		}}}
 	})
 	p := open(t, site+"/pools?name=docs")
 	p.Until(`document.querySelector("#rate .plot")?.ariaLabel.endsWith("at most 3,600")`)
 	p.Click("#functions a", "docs/<b>ocr")
-	p.Shows(".figures", "30 ended in a worker in the last hour", "3 of them failed")
+	p.Shows(".figures", "30 ended in the last hour", "3 of them failed")
 	p.Until(`["rate", "failure-rate", "run-wait"].map((id) => document.querySelector("#" + id + " .plot")?.ariaLabel.split("at most ")[1]).join() === "180,18,25 s"`)
 }

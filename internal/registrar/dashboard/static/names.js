@@ -4,7 +4,7 @@ import { get } from './api.js';
 import { el, name } from './dom.js';
 import { me } from './live.js';
 import { link, machineLink } from './parts.js';
-import { poolLink } from './pools.js';
+import { isGo, poolLink, typeName } from './pools.js';
 import { scheduleLink } from './schedules.js';
 import { actorName, poolName } from './text.js';
 
@@ -23,8 +23,9 @@ export async function findNames(text) {
   const isPool = (actor) => pools.some((pool) => pool.name === actor);
   const distinct = (all) => [...new Map(all.map((item) => [String(item), item])).values()];
   const functions = rows.filter((r) => isPool(r.actor.name)).flatMap((r) => (r.endpoints ?? []).map((e) => [r.actor.name, e]));
+  const named = pools.filter((pool) => has(poolName(pool.name))).toSorted((a, b) => isGo(a) - isGo(b));
   const found = {
-    Pool: pools.filter((pool) => has(poolName(pool.name))).map((pool) => poolLink(pool.name)),
+    ...Object.fromEntries(Object.entries(Object.groupBy(named, typeName)).map(([type, all]) => [type, all.map((pool) => poolLink(pool.name))])),
     Function: distinct(functions).filter(([pool, f]) => has(`${poolName(pool)}/${f}`)).map(([pool, f]) => poolLink(pool, f)),
     Schedule: schedules.filter((s) => has(s.name)).map(scheduleLink),
     Machine: machines.filter((m) => has(m.name)).map((m) => machineLink(m.name)),

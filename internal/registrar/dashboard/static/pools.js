@@ -1,4 +1,4 @@
-// Pools and their queues, as lists show them.
+// Pools, Go actors, kinds of entities and topics with their queues, as lists show them.
 
 import { el, name } from './dom.js';
 import { link, silence, table, warning } from './parts.js';
@@ -6,13 +6,32 @@ import { clean, count, duration, number, poolName, withPlainNames } from './text
 
 const maxSilent = 5; // So many nodes with unknown runs get a warning each.
 
+const goTypes = { actor: 'Go actor', entity: 'Entities', topic: 'Topic' };
+
+// typeName says what does the work of a name. isGo reports whether that has no workers.
+export const typeName = (pool) => goTypes[pool.type] ?? 'Pool';
+export const isGo = (pool) => pool.type in goTypes;
+
+// known returns a figure, or a dash if it is unknown.
+export const known = (n, format = number) => (n === undefined || n === false ? '–' : format(n));
+
+// runningOf returns how many jobs run, or false if that is unknown or has no meaning.
+export const runningOf = (pool) => !pool.uncounted && pool.type !== 'topic' && pool.running;
+
+// took returns the duration of jobs, which may be far below a millisecond.
+export function took(s) {
+  if (s === 0) return '<1 µs';
+  if (s < 0.001) return `${Number((1e6 * s).toPrecision(3))} µs`;
+  return s < 0.01 ? `${Number((1000 * s).toFixed(1))} ms` : duration(1000 * s);
+}
+
 // troubles returns what keeps a pool from working.
 export function troubles(pool) {
   const [nodes, queue] = [pool.nodes ?? [], pool.queue ?? {}];
   const down = nodes.filter((p) => p.down);
   const full = down.filter((p) => p.reason).length;
   return [
-    nodes.length === 0 && !queue.actors && 'no pool',
+    nodes.length === 0 && !queue.actors && (!isGo(pool) || queue.waiting > 0) && (isGo(pool) ? 'no actor' : 'no pool'),
     down.length > full && `no working worker on ${count(down.length - full, 'node')}`,
     full > 0 && `cannot store files on ${count(full, 'node')}`,
     queue.unknown && count(queue.unknown, 'unknown run'),
@@ -46,15 +65,19 @@ export const poolLink = (pool, f) => link('pools', { name: pool, function: f }, 
 
 // poolTable lists pools. plot returns the content of a further column, if it is given.
 export function poolTable(pools, plot) {
-  const columns = { command: 'Pool', bar: 'Busy workers', running: 'Running', waiting: 'Waiting', took: 'Longest wait', ...(plot && { spark: 'Waiting, last hour' }) };
-  const figure = (n, what) => [number(n), el('span', { className: 'narrow' }, ` ${what}`)];
+  const columns = {
+    command: 'Name', bar: 'Busy workers', running: 'Running', waiting: 'Waiting', took: 'Longest wait',
+    ...(plot && { ended: 'Ended in 1 h', failed: 'Failed in 1 h', spark: 'Waiting, last hour' }),
+  };
+  const figure = (n, what) => [known(n), el('span', { className: 'narrow' }, ` ${what}`)];
   return table(columns, pools, (pool) => [
     pool.name,
     [poolLink(pool.name), ' ', name(troubles(pool), { className: 'error' })],
-    pool.workers > 0 && [
+    isGo(pool) ? el('span', { className: 'note' }, typeName(pool)) : pool.workers > 0 && [
       el('span', { className: 'progress' }, el('i', { data: { state: 'running' }, style: { width: `${(100 * (pool.busy ?? 0)) / pool.workers}%` } })),
       el('span', { className: 'note' }, `${number(pool.busy)} of ${number(pool.workers)}`),
     ],
-    figure(pool.running, 'running'), figure(pool.waiting, 'waiting'), longestWait(pool), plot?.(pool),
+    figure(runningOf(pool), 'running'), figure(pool.waiting, 'waiting'), longestWait(pool),
+    figure(pool.last_hour?.ended, 'ended'), figure(pool.last_hour?.failed, 'failed'), plot?.(pool),
   ]);
 }

@@ -15,6 +15,9 @@ export const poolName = (text) => text.replace(/^kind:/, '');
 // poolOf returns the name by which the registry knows the pool of an actor.
 export const poolOf = (actor) => (actor.startsWith('entity:') ? `kind:${decoded(actor.split(':')[1])}` : actor);
 
+// isTopic reports whether the work of a topic is listed under that name.
+export const isTopic = (text) => text.startsWith('topic:');
+
 // actorName returns the name of an actor as commands show it. That of an entity has no escapes.
 export function actorName(text) {
   if (!text.startsWith('entity:')) return poolName(text);

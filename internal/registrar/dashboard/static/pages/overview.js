@@ -7,7 +7,7 @@ import { el, name, patch } from '../dom.js';
 import { showJobs } from '../jobs.js';
 import { Live, me, poll } from '../live.js';
 import { card, figures, heading, link, machineLink, note, warning } from '../parts.js';
-import { poolLink, poolTable, troubles, warnings } from '../pools.js';
+import { poolLink, poolTable, troubles, typeName, warnings } from '../pools.js';
 import { failedStates, runTable } from '../runs.js';
 import { scheduleLink } from '../schedules.js';
 import { showStops } from '../stops.js';
@@ -113,7 +113,7 @@ function showCluster(size, attention) {
 // pools lists the pools at which the most jobs wait. It reports the troubles of all pools and of the queue to attention.
 function pools(answer, attention) {
   attention.set('queue', warnings(answer), Infinity);
-  attention.set('pools', answer.pools.filter(troubles).map((pool) => item('Pool ', poolLink(pool.name), troubles(pool))));
-  const busiest = answer.pools.toSorted((a, b) => b.waiting - a.waiting || b.running - a.running).slice(0, few);
-  return busiest.length > 0 && card('pools', 'Pools', all('pools', {}), poolTable(busiest));
+  attention.set('pools', answer.pools.filter(troubles).map((pool) => item(`${typeName(pool)} `, poolLink(pool.name), troubles(pool))));
+  const busiest = answer.pools.toSorted((a, b) => b.waiting - a.waiting || b.running - a.running || (b.last_hour?.ended ?? 0) - (a.last_hour?.ended ?? 0)).slice(0, few);
+  return busiest.length > 0 && card('pools', 'Pools and actors', all('pools', {}), poolTable(busiest));
 }

@@ -1,0 +1,115 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// The values of [NamedPool].Type.
+const (
+	TypePool   = "pool"
+	TypeActor  = "actor"
+	TypeEntity = "entity"
+	TypeTopic  = "topic"
+)
+
+// Pools returns the work of each name. Registrars of earlier releases know neither types nor sums.
+func (c *Client) Pools(ctx context.Context) (Pools, error) {
+	return get[Pools](ctx, c, "v1/pools", nil)
+}
+
+// A presence says how the nodes that have a name in the registry have answered.
+type presence struct {
+	counted, uncounted int  // Nodes.
+	isGo               bool // One of them has no pool with that name.
+}
+
+// listedName returns the name under which the work of a registered actor is listed.
+func listedName(actor string) string {
+	if topic, isReader := strings.CutPrefix(actor, work.ReaderPrefix); isReader {
+		return work.TopicPrefix + topic
+	}
+	return actor
+}
+
+// addActors adds what a node has reported beside its pools, and returns the names. actors may be nil.
+func (s *poolReport) addActors(node identity.NodeID, actors *work.Actors) (names []string) {
+	for i := 0; actors != nil && i < len(actors.All); i++ {
+		a := &actors.All[i]
+		id := identity.ActorID{Name: actorname.Consumer(a.Name), Node: node}
+		s.others = append(s.others, journal.PoolLoad{Pool: journal.Pool{Actor: id, Running: a.Running}, Work: a.Work})
+		names = append(names, id.Name)
+	}
+	return names
+}
+
+// addPresence notes for each name of h whether its work is known. actors is what h has reported beside its pools, or nil.
+func (s *poolReport) addPresence(h *poolHost, hasAnswered bool, actors *work.Actors) {
+	hasCounts := make(map[string]bool)
+	for i := 0; actors != nil && i < len(actors.All); i++ {
+		hasCounts[actorname.Consumer(actors.All[i].Name)] = actors.All[i].Work.CountID != identity.UUID{}
+	}
+	isComplete := actors != nil && !actors.IsPartial // A name without counts has had no job.
+	for name := range h.registered {
+		p, isPool := s.presence[name], slices.Contains(h.names, name)
+		if isPool && hasAnswered || isComplete || hasCounts[name] {
+			p.counted++
+		} else {
+			p.uncounted++
+		}
+		p.isGo = p.isGo || h.hasEverAnswered && !isPool
+		s.presence[name] = p
+	}
+}
+
+// loads returns the work of all names on all nodes.
+func (s *poolReport) loads() []journal.PoolLoad { return slices.Concat(s.pools, s.others) }
+
+// addOthers adds the work outside of pools to p, the sum of the pools and the queue of a name. It then says what p is, and
+// how much of it is known.
+func (p *NamedPool) addOthers(others []journal.PoolLoad, on presence) {
+	isSilentPool := p.Partial
+	isGo := on.isGo || slices.ContainsFunc(others, func(o journal.PoolLoad) bool { return len(o.Work.Ends) > 0 })
+	switch {
+	case len(p.Nodes) > 0 || isSilentPool:
+		p.Type = TypePool
+	case !isGo:
+	case actorname.HostedQueue(p.Name) != "":
+		p.Type = TypeEntity
+	case strings.HasPrefix(p.Name, work.TopicPrefix):
+		p.Type = TypeTopic
+	default:
+		p.Type = TypeActor
+	}
+	p.Partial = p.Partial || on.uncounted > 0
+	p.Uncounted = p.Partial && on.counted == 0 && len(p.Nodes) == 0
+	running := 0
+	for i := range others {
+		w := &others[i].Work
+		running += others[i].Running
+		p.Waiting += wholeJobs(w.Waiting)
+		if w.Waiting > 0 && len(w.Waits) == 0 {
+			p.WaitSeconds = nil
+		} else if p.WaitSeconds != nil {
+			p.WaitSeconds = new(max(*p.WaitSeconds, toSeconds(work.LongestWait(w.Waits))))
+		}
+	}
+	switch {
+	case len(p.Nodes) > 0:
+		p.Running += running
+	case on.counted > 0: // The runs from the queue are among them.
+		p.Running = running
+	default:
+		p.Running = max(p.Running, running)
+	}
+}
+
+// countID returns the id of the count that the ended jobs of p belong to.
+func countID(p *journal.PoolLoad) identity.UUID { return cmp.Or(p.Work.CountID, p.Actor.UUID) }

@@ -1,0 +1,62 @@
+package journal
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
+)
+
+// countedJobs is a workSource with so many ended jobs for each name.
+type countedJobs map[string]int64
+
+func (c countedJobs) Ends() (map[string]work.Pool, bool) {
+	all := make(map[string]work.Pool)
+	for name, n := range c {
+		all[name] = work.Pool{CountID: identity.UUID{1}, Ends: []work.Ends{{Endpoint: "f", Counts: work.Counts{Ended: n}}}}
+	}
+	return all, false
+}
+
+func (countedJobs) CountPool(string) func() { return func() {} }
+
+func (countedJobs) Load(string, func(string) bool) map[string]*work.Actor {
+	return make(map[string]*work.Actor)
+}
+
+func TestAnswerPools_reportsEachJobOnceToRegistrarsOfAnyRelease(t *testing.T) {
+	t.Parallel()
+	n, counts := NewNode(identity.NodeID{Name: "n", UUID: identity.New()}), countedJobs{"entity:keys": 5, "go": 1}
+	n.work = counts
+	for range 2 { // As during a reload.
+		actor := identity.ActorID{Name: "kind:keys", UUID: identity.New()}
+		n.AddPoolWork(actor.UUID, func() Pool { return Pool{Actor: actor} }, func(bool) work.Pool { return work.Pool{} })
+	}
+	counts["entity:keys"] = 7
+	for isToday, want := range map[bool]int64{false: 2, true: 7} {
+		var b batch
+		n.answerPools(&question{Actors: isToday}, &b)
+		if first, second := b.PoolWork[0], b.PoolWork[1]; first.Ends[0].Ended != want || len(second.Ends) > 0 {
+			t.Errorf("today %t: the pools report %+v and %+v, want %d jobs", isToday, first, second, want)
+		}
+		if isToday != (b.Actors != nil) || isToday && len(b.Actors.All) != 1 {
+			t.Errorf("today %t: the other names are %+v", isToday, b.Actors)
+		}
+	}
+}
+
+func TestAnswerPools_saysWhenNamesAreLeftOutAndKeepsTheOneAskedFor(t *testing.T) {
+	t.Parallel()
+	n, counts := NewNode(identity.NodeID{Name: "n", UUID: identity.New()}), countedJobs{"zebra": 1}
+	n.work = counts
+	for i := range 2 * maxActors {
+		counts[strconv.Itoa(i)] = 1
+	}
+	var sent, got batch
+	n.answerPools(&question{Actors: true, JobsOf: "zebra"}, &sent)
+	data, _ := encoder.Marshal(&sent)
+	if err := decoder.Unmarshal(data, &got); err != nil || !got.Actors.IsPartial || got.Actors.All[0].Name != "zebra" {
+		t.Errorf("got %+v, %v", got.Actors, err)
+	}
+}
