@@ -38,6 +38,7 @@ var roles = sync.OnceValue(func() map[string]role {
 			variable attribute role group team order item product document record id`,
 		linksNext: `is are was were be been being became got no not too already still never very status code signal errno http
 			reason state type kind`,
+		//nolint:misspell // Messages have both spellings.
 		tellsWhy: `error errors exception fatal panic fail fails failed failure fault warning cannot unable refused reset denied
 			forbidden unauthorized unauthenticated invalid illegal bad wrong malformed corrupt corrupted broken missing found
 			unknown unexpected unsupported undefined unavailable unreachable unresponsive unreadable unwritable unset exist exists
