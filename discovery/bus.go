@@ -28,6 +28,12 @@ func payloadLimit(size int, bus Bus) int {
 	return size
 }
 
+// largestOp returns the size of the largest operation that the bus carries in a message of its own.
+func largestOp(bus Bus) int {
+	const headSize = 1 << 10 // For the rest of the message.
+	return max(2*payloadLimit(maxMessage/2, bus)-headSize, headSize)
+}
+
 // A Store persists the few bytes that a process needs after a restart. Actors are not stored, because nodes
 // report them again.
 type Store interface {

@@ -177,3 +177,23 @@ func TestClient_isNotLockedWhileItsDrainVisitsTheActors(t *testing.T) {
 		}
 	})
 }
+
+func TestRegister_refusesEndpointsThatExceedAMessage(t *testing.T) {
+	inBubble(t, func(w *world) {
+		node := identity.NodeID{Name: "a", UUID: identity.New()}
+		w.fresh()
+		c, err := Join(w.Context(), ClientConfig{Node: node, Bus: &meteredBus{MemoryBus: w.attach().MemoryBus, maxPayload: 64_000}})
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer c.Close(w.Context())
+		var endpoints []string
+		for i := range 300 {
+			endpoints = append(endpoints, fmt.Sprintf("e%0250d", i))
+		}
+		err = c.Register(w.Context(), identity.ActorID{Name: "wide", UUID: identity.New(), Node: node}, endpoints)
+		if !errors.As(err, new(*fault.TooLarge)) {
+			w.Errorf("Register() = %v", err)
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 // A handlerBus keeps the handlers of its subscriptions, and passes what they publish to check.
@@ -66,7 +67,7 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 		bus := &handlerBus{handlers: make(map[string]func(subject, reply string, data []byte))}
 		bus.check = func(subject string, answer []byte) {
 			answered.Store(subject, true)
-			if err := decoder.Wellformed(answer); err != nil || len(answer) > bus.MaxPayload() {
+			if err := decoder.Wellformed(answer); err != nil || len(answer) > oversize.Page {
 				t.Errorf("an answer has %d bytes: %v", len(answer), err)
 			}
 		}

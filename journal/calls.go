@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
@@ -55,7 +56,7 @@ func sourceOf(r *Run) string {
 // reportCall shortens the record of a failed call, and queues it for deliverCalls.
 func (n *Node) reportCall(r *RunRecord) {
 	r.trim()
-	r.Fit(n.bus.MaxPayload() / 2)
+	r.Fit(oversize.Page / 2)
 	n.calls.Add(sourceOf(&r.Run), r, r.Size())
 }
 
@@ -92,17 +93,26 @@ func (n *Node) deliverCalls(ctx context.Context) {
 	}
 }
 
+// encodeCalls encodes r, whose records it shortens for a message of room bytes.
+func (n *Node) encodeCalls(r *callReport, room int) []byte {
+	for i := range r.Records {
+		r.Records[i].Fit(room / 2)
+	}
+	return n.encode(&batch{Calls: r})
+}
+
 // sendCalls repeats r until a registrar has it, but at most callTries times, because those of earlier releases never
 // answer. Once ctx is done, it sends r without waiting.
 func (n *Node) sendCalls(ctx context.Context, r *callReport) (err error) {
-	subject, data := n.subjects.batches(n.id.UUID.String()), n.encode(&batch{Calls: r})
+	subject := n.subjects.batches(n.id.UUID.String())
 	for range callTries {
 		if ctx.Err() != nil {
-			return n.bus.Publish(subject, "", data)
+			return n.bus.Publish(subject, "", n.encodeCalls(r, n.bus.MaxPayload()))
 		}
 		limited, stop := lag.WithTimeout(ctx, reportTimeout)
-		_, err = n.bus.Request(limited, subject, data)
+		_, err = n.bus.Request(limited, subject, n.encodeCalls(r, n.reportRoom()))
 		stop()
+		n.reportLimit.Lower(err)
 		if err == nil {
 			return nil
 		}

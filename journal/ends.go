@@ -69,8 +69,8 @@ func (n *Node) sendEnds(letters []*letter) bool {
 	defer stop()
 	for some := range slices.Chunk(letters, maxBatch) {
 		for len(some) > 0 {
-			data, sent := n.encodeReport(some, Report{Receipt: true}) // Registrars write such a report at once.
-			if _, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), data); err != nil {
+			sent, err := n.sendReport(ctx, some, Report{Receipt: true}) // Registrars write such a report at once.
+			if err != nil {
 				return false
 			}
 			n.outbox.Confirm(sent)

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 // maxExplains is how many explanations a registrar works on at a time for nodes.
@@ -47,7 +48,7 @@ func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, err
 		if decoder.Unmarshal(data, &id) != nil || !IsID(id) {
 			return nil
 		}
-		return c.encodeExplanation(explain(id))
+		return encodeExplanation(explain(id))
 	})
 }
 
@@ -67,18 +68,18 @@ func (c *Collector) ServeExplanationsFor(explain func(id, owner string) (*Explan
 		if decoder.Unmarshal(data, &q) != nil || !IsID(q.ID) || q.Owner == "" {
 			return nil
 		}
-		return c.encodeExplanation(explain(q.ID, q.Owner))
+		return encodeExplanation(explain(q.ID, q.Owner))
 	})
 }
 
-// encodeExplanation returns the answer with err, or with as much of x as fits into a message.
-func (c *Collector) encodeExplanation(x *Explanation, err error) []byte {
+// encodeExplanation returns the answer with err, or with as much of x as fits into a page.
+func encodeExplanation(x *Explanation, err error) []byte {
 	for err == nil {
 		var text []byte
 		if text, err = json.Marshal(x); err != nil {
 			break
 		}
-		if answer := must.Get(encoder.Marshal(explainAnswer{Explanation: text})); len(answer) <= c.cfg.Bus.MaxPayload() || len(x.Path)+len(x.Others) == 0 {
+		if answer := must.Get(encoder.Marshal(explainAnswer{Explanation: text})); len(answer) <= oversize.Page || len(x.Path)+len(x.Others) == 0 {
 			return answer
 		}
 		// The counts still say how many there are.

@@ -141,7 +141,7 @@ func FuzzQuestionsAndAnswers(f *testing.F) {
 		}
 		if IsID(string(data)) {
 			l := Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) { return nil, []identity.ActorID{fuzzChild} }}
-			l.encode(l.find(string(data)))
+			must.Get(encoder.Marshal(l.find(string(data))))
 		}
 		var id, again TraceID
 		if id.UnmarshalText(data) == nil && (again.UnmarshalText([]byte(id.String())) != nil || again != id) {

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
@@ -156,7 +157,7 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 	bus := c.cfg.Bus
 	fit := func(answer any, page *RunList) []byte {
 		for {
-			if data := must.Get(encoder.Marshal(answer)); len(data) <= bus.MaxPayload() || !page.halve() {
+			if data := must.Get(encoder.Marshal(answer)); len(data) <= oversize.Page || !page.halve() {
 				return data
 			}
 		}
@@ -182,9 +183,7 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 		case q.Runs != nil:
 			a.Runs = f.Page(*q.Runs)
 		case q.Record != identity.UUID{}:
-			if a.Record, a.Runs.Doubt = f.Record(q.Record); a.Record != nil {
-				a.Record.Fit(bus.MaxPayload())
-			}
+			a.Record, a.Runs.Doubt = f.Record(q.Record)
 		case q.Key != Hash{}:
 			var failure error
 			if a.Holder, failure = holderOf(f, q.Key); failure != nil {
@@ -229,7 +228,7 @@ func (n *Node) askAndRetry(ctx context.Context, subject string, question, answer
 		}
 		// The wait begins with the first failure, because it takes seconds to notice that a broker is frozen.
 		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
-		if isUnserved(err) || errors.Is(err, fault.ErrClosed) {
+		if isUnserved(err) || errors.Is(err, fault.ErrClosed) || oversize.Is(err) {
 			return err // Asking again cannot help.
 		}
 		if time.Now().After(giveUp) || sleep.For(ctx, fetchPause) != nil {

@@ -54,7 +54,7 @@ func (n *Node) answerRuns(q *question, b *batch) {
 		return
 	}
 	if q.Runs == nil {
-		b.Output = k.Output(q.Output, min(maxOutput, n.bus.MaxPayload()/2))
+		b.Output = k.Output(q.Output, min(maxOutput, q.room/2))
 		return
 	}
 	b.Runs = new(q.Runs.Page(n.runsFor(k, q)))

@@ -88,7 +88,7 @@ func (l *Locator) Serve() (stop func(), err error) {
 		uncertainty := l.standIn(string(id), "")
 		found := l.find(string(id))
 		found.Doubt = cmp.Or(found.Doubt, uncertainty)
-		return l.encode(found)
+		return must.Get(encoder.Marshal(found))
 	})
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (l *Locator) Serve() (stop func(), err error) {
 		uncertainty := l.standIn("", string(owner))
 		found := l.findOwned(string(owner))
 		found.Doubt = cmp.Or(found.Doubt, uncertainty)
-		return l.encode(found)
+		return must.Get(encoder.Marshal(found))
 	})
 	if err != nil {
 		stopIDs()
@@ -161,18 +161,6 @@ func (l *Locator) doubt() string {
 		return ""
 	}
 	return clip(l.Doubt())
-}
-
-// encode encodes found, or as much of it as fits into a message.
-func (l *Locator) encode(found Located) []byte {
-	for {
-		data := must.Get(encoder.Marshal(found))
-		if len(data) <= l.Bus.MaxPayload() || len(found.Targets)+len(found.Silent) == 0 {
-			return data
-		}
-		found.More = found.More || len(found.Targets) > 0
-		found.Targets, found.Silent = found.Targets[:len(found.Targets)/2], found.Silent[:len(found.Silent)/2]
-	}
 }
 
 // find returns everything whose id ends with id.

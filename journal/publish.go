@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal/internal/outbox"
@@ -61,15 +62,17 @@ type Node struct {
 	unflushed atomic.Int64       // Bytes that may not have reached the broker.
 	polled    chan struct{}      // Signals that a collector has polled for that number.
 
-	outbox    *outbox.Box            // The letters that no registrar has confirmed yet.
-	greeting  atomic.Bool            // Registrars have not been told yet that the node keeps runs.
-	takes     atomic.Bool            // The keeper takes runs from the queue of the registrars.
-	unheard   atomic.Bool            // The last report was not confirmed in time.
-	ringAddr  atomic.Value           // A string.
-	overdue   atomic.Pointer[letter] // The last one for which PassEnds has waited in vain.
-	receipts  receiptTable
-	transfers lag.Meter
-	listing   listing
+	outbox   *outbox.Box            // The letters that no registrar has confirmed yet.
+	greeting atomic.Bool            // Registrars have not been told yet that the node keeps runs.
+	takes    atomic.Bool            // The keeper takes runs from the queue of the registrars.
+	unheard  atomic.Bool            // The last report was not confirmed in time.
+	ringAddr atomic.Value           // A string.
+	overdue  atomic.Pointer[letter] // The last one for which PassEnds has waited in vain.
+	receipts receiptTable
+
+	reportLimit oversize.Limit // Of a request to the collectors.
+	transfers   lag.Meter
+	listing     listing
 
 	entity func(identity.UUID) identity.ActorID // See SetEntity. It may be nil.
 
@@ -222,6 +225,7 @@ func (n *Node) answer(_, reply string, data []byte) {
 	if err := decoder.Unmarshal(data, &q); err != nil || reply == "" {
 		return
 	}
+	q.room = oversize.Room(reply, n.bus.MaxPayload())
 	b := &batch{After: q.After}
 	switch {
 	case q.Cancels != nil:
@@ -239,7 +243,7 @@ func (n *Node) answer(_, reply string, data []byte) {
 		entries, to := n.ring.Digest(q.After, q.To, maxBatch/2, maxBatch/2)
 		b.To, b.Events = to, n.events(entries)
 	}
-	_ = n.bus.Publish(reply, "", n.encode(b)) // If it is lost, the registrar asks again.
+	_ = n.bus.Publish(reply, "", n.encodeWithin(b, q.room)) // If it is lost, the registrar asks again.
 }
 
 // answerRunning fills b with the work that runs now: all contexts, or the contexts and requests that match
@@ -249,7 +253,7 @@ func (n *Node) answerRunning(q *question, b *batch) {
 	case q.Pools:
 		n.answerPools(q, b)
 	case q.Work:
-		n.answerWork(q.Owner, b)
+		n.answerWork(q.Owner, q.room, b)
 	case q.Owner != "":
 		owned, omitted := n.ownedBy(q.Owner)
 		b.Events = owned[:min(len(owned), maxBatch)]
@@ -290,14 +294,17 @@ func (n *Node) send(b *batch) error {
 }
 
 // encode encodes b, or as many of its first events or runs as fit into a message.
-func (n *Node) encode(b *batch) []byte {
+func (n *Node) encode(b *batch) []byte { return n.encodeWithin(b, n.bus.MaxPayload()) }
+
+// encodeWithin is like encode for a message of room bytes.
+func (n *Node) encodeWithin(b *batch, room int) []byte {
 	b.Version, b.Node = wireVersion, n.id
 	for {
 		data := must.Get(encoder.Marshal(b))
-		if len(data) > n.bus.MaxPayload() && (b.Runs.halve() || b.halveActors() || b.halvePoolWork()) {
+		if len(data) > room && (b.Runs.halve() || b.halveActors() || b.halvePoolWork()) {
 			continue
 		}
-		if len(data) <= n.bus.MaxPayload() || len(b.Events) == 0 {
+		if len(data) <= room || len(b.Events) == 0 {
 			return data
 		}
 		half := len(b.Events) / 2

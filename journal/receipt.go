@@ -129,7 +129,7 @@ func (n *Node) Confirm(ctx context.Context, records ...RunRecord) error {
 		letters = append(letters, &letter{Value: &r})
 	}
 	for {
-		data, sent := n.encodeReport(letters, Report{Quick: true, Receipt: true})
+		data, sent := n.encodeReport(letters, Report{Quick: true, Receipt: true}, n.bus.MaxPayload())
 		if err := n.collectReceipts(ctx, data, &receiptCount{}); err != nil && !errors.Is(err, ErrCancelsNotKept) {
 			return fmt.Errorf("report runs: %w", err)
 		}
@@ -146,14 +146,23 @@ func (n *Node) KeepCancels(ctx context.Context, cancels []KeptCancel) error {
 		cancels[i].trim()
 	}
 	for len(cancels) > 0 {
-		some := cancels[:min(len(cancels), MaxCancels)]
-		data := n.encode(&batch{Report: &Report{Cancels: some, Receipt: true}, CancelSpans: spansOf(some)})
+		data, some := n.encodeCancels(cancels[:min(len(cancels), MaxCancels)])
 		if err := n.collectReceipts(ctx, data, &receiptCount{needsMajority: true}); err != nil {
 			return err
 		}
 		cancels = cancels[len(some):]
 	}
 	return nil
+}
+
+// encodeCancels encodes as many of the first cancels as fit into a message, and returns these, too.
+func (n *Node) encodeCancels(cancels []KeptCancel) ([]byte, []KeptCancel) {
+	for ; ; cancels = cancels[:len(cancels)/2] {
+		data := n.encode(&batch{Report: &Report{Cancels: cancels, Receipt: true}, CancelSpans: spansOf(cancels)})
+		if len(data) <= n.bus.MaxPayload() || len(cancels) == 1 {
+			return data, cancels
+		}
+	}
 }
 
 // A receiptCount counts the receipts for one report.

@@ -50,8 +50,7 @@ func (n *Node) Announce(ctx context.Context, r RunRecord) {
 	}
 	limited, stop := lag.WithTimeout(ctx, announceWait)
 	defer stop()
-	data, _ := n.encodeReport([]*letter{l}, Report{Quick: true})
-	if _, err := n.bus.Request(limited, n.subjects.batches(n.id.UUID.String()), data); err != nil && ctx.Err() == nil {
+	if _, err := n.sendReport(limited, []*letter{l}, Report{Quick: true}); err != nil && ctx.Err() == nil {
 		n.unheard.Store(true)
 	}
 }
@@ -73,10 +72,11 @@ func (n *Node) deliver(ctx context.Context) {
 	subject := n.subjects.batches(n.id.UUID.String())
 	for isAnswered := false; ; {
 		greeting := n.greeting.Swap(false)
-		data, letters := n.encodeReport(n.outbox.Next(maxBatch, min(maxReport, n.bus.MaxPayload())), Report{})
+		letters := n.outbox.Next(maxBatch, min(maxReport, n.bus.MaxPayload()))
 		isLastReport := len(letters) > 0 && ctx.Err() != nil
 		isOnlyGreeting := len(letters) == 0 && greeting
 		if isLastReport || isOnlyGreeting {
+			data, _ := n.encodeReport(letters, Report{}, n.bus.MaxPayload())
 			_ = n.bus.Publish(subject, "", data) // A registrar that misses a greeting asks the node.
 		}
 		if ctx.Err() != nil {
@@ -89,11 +89,11 @@ func (n *Node) deliver(ctx context.Context) {
 			}
 			continue
 		}
-		if !isAnswered && len(data) > lag.Small {
-			data, letters = n.encodeProbe(letters)
+		if !isAnswered {
+			letters = n.probeOf(letters)
 		}
 		limited, stop := lag.WithTimeout(ctx, reportTimeout)
-		_, err := n.bus.Request(limited, subject, data)
+		letters, err := n.sendReport(limited, letters, Report{})
 		stop()
 		isAnswered = err == nil
 		n.unheard.Store(!isAnswered)
@@ -106,18 +106,34 @@ func (n *Node) deliver(ctx context.Context) {
 	}
 }
 
-// encodeProbe encodes a small report, which finds out whether one with all letters is worth sending, and whether that can
-// travel in pieces. It has the first letter if that fits, because an empty report says that this node keeps runs.
-func (n *Node) encodeProbe(letters []*letter) ([]byte, []*letter) {
-	if data, first := n.encodeReport(letters[:1], Report{}); len(data) <= lag.Small {
-		return data, first
+// probeOf returns the letters for a small report, which finds out whether one with all letters is worth sending, and
+// whether that can travel in pieces. It has the first letter if that fits, because an empty report says that this node
+// keeps runs.
+func (n *Node) probeOf(letters []*letter) []*letter {
+	for _, some := range [][]*letter{letters, letters[:1]} {
+		if data, sent := n.encodeReport(some, Report{}, n.reportRoom()); len(data) <= lag.Small {
+			return sent
+		}
 	}
-	return n.encodeReport(nil, Report{})
+	return nil
+}
+
+// reportRoom returns how many bytes a request to the collectors may have.
+func (n *Node) reportRoom() int { return n.reportLimit.Size(n.bus.MaxPayload()) }
+
+// sendReport sends as many of the first letters as fit, waits for a registrar's answer, and returns those letters.
+func (n *Node) sendReport(ctx context.Context, letters []*letter, flags Report) ([]*letter, error) {
+	for {
+		data, sent := n.encodeReport(letters, flags, n.reportRoom())
+		if _, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), data); !n.reportLimit.Lower(err) {
+			return sent, err
+		}
+	}
 }
 
 // encodeReport encodes as many of the first letters as fit into a message, and returns these, too. flags has the
-// other fields of the report.
-func (n *Node) encodeReport(letters []*letter, flags Report) ([]byte, []*letter) {
+// other fields of the report. A single record may have room bytes, even if that is more than a message has.
+func (n *Node) encodeReport(letters []*letter, flags Report, room int) ([]byte, []*letter) {
 	for ; ; letters = letters[:len(letters)/2] {
 		report := new(flags)
 		report.RingAddr, _ = n.ringAddr.Load().(string)
@@ -130,7 +146,7 @@ func (n *Node) encodeReport(letters []*letter, flags Report) ([]byte, []*letter)
 				report.Ends = append(report.Ends, *v)
 			case *RunRecord:
 				record := *v
-				record.Fit(n.bus.MaxPayload())
+				record.Fit(room)
 				report.Records = append(report.Records, record)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 const (
@@ -84,7 +85,7 @@ func (x *RunIndex) Serve() (stop func(), err error) {
 			return nil
 		}
 		for page := x.page(q); ; {
-			if data := must.Get(encoder.Marshal(page)); len(data) <= bus.MaxPayload() || !page.halve() {
+			if data := must.Get(encoder.Marshal(page)); len(data) <= oversize.Page || !page.halve() {
 				return data
 			}
 		}

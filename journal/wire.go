@@ -170,6 +170,8 @@ type question struct {
 	Public []identity.ActorID `cbor:"20,keyasint,omitempty"`
 	// CallersOf asks who has called the actors with this name. Older nodes send no events instead.
 	CallersOf string `cbor:"21,keyasint,omitempty"`
+
+	room int // How many bytes the answer may have. It is not sent.
 }
 
 // maxBatch is the most events, runs or targets in one message.

@@ -14,8 +14,9 @@ import (
 // maxWork is how many items a registrar's answer has at most. The decoder takes no longer array.
 const maxWork = 2 * maxBatch
 
-// answerWork fills b with the contexts and the waiting jobs of owner at this node, or with those of everyone.
-func (n *Node) answerWork(owner string, b *batch) {
+// answerWork fills b with the contexts and the waiting jobs of owner at this node, or with those of everyone. The
+// answer may have room bytes.
+func (n *Node) answerWork(owner string, room int, b *batch) {
 	isService := n.serviceCheck()
 	b.Events, b.Running = n.runningWhere(func(c work.Context) bool { return isSelected(c.Opener, owner) && !isService(c.Actor) })
 	var waiting []work.Item
@@ -23,7 +24,7 @@ func (n *Node) answerWork(owner string, b *batch) {
 		waiting = slices.DeleteFunc(n.waiting(), func(i work.Item) bool { return !isSelected(i.Opener, owner) })
 	}
 	b.Waiting = firstItems(waiting, maxBatch)
-	for len(b.Waiting.Items) > 0 && len(must.Get(encoder.Marshal(b.Waiting))) > n.bus.MaxPayload()/2 { // The contexts get the rest.
+	for len(b.Waiting.Items) > 0 && len(must.Get(encoder.Marshal(b.Waiting))) > room/2 { // The contexts get the rest.
 		halveItems(b.Waiting)
 	}
 }
@@ -67,13 +68,7 @@ func (l *Locator) serveWork(request []byte) []byte {
 	case uncertainty != "":
 		list.Doubt = uncertainty
 	}
-	for {
-		data := must.Get(encoder.Marshal(list))
-		if len(data) <= l.Bus.MaxPayload() || len(list.Items) == 0 {
-			return data
-		}
-		halveItems(list)
-	}
+	return must.Get(encoder.Marshal(list))
 }
 
 // actorsAmong reports which of the ids in answers are those of registered actors.

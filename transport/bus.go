@@ -17,11 +17,12 @@ type Bus interface {
 	// Publish sends data and does not keep it. If reply is not empty and subject has no subscriber, an empty
 	// message arrives on reply, provided that this bus subscribes to that. If the connection stalls, Publish
 	// may block for a few seconds, until the bus notices. If data is larger than MaxPayload, the error is a
-	// [*fault.TooLarge].
+	// [*fault.TooLarge], unless data answers a Request.
 	Publish(subject, reply string, data []byte) error
 
 	// Request publishes data and returns the first answer. It returns [fault.ErrUnreachable] at once if
-	// subject has no subscriber.
+	// subject has no subscriber. On the buses of this package, data and the answer may exceed MaxPayload. Beyond
+	// 8 MiB and 64 MiB, the request fails at once.
 	Request(ctx context.Context, subject string, data []byte) ([]byte, error)
 
 	// Subscribe calls handle for each message, one at a time, on a goroutine of its own. The data belongs to

@@ -195,12 +195,9 @@ func TestBus_tooLarge_H22(t *testing.T) {
 		bus := be.Bus()
 		bustest.Echo(t, bus, "echo")
 		data := make([]byte, bus.MaxPayload()+1)
-		_, requestErr := bus.Request(testkit.Soon(t), "echo", data)
-		for _, err := range []error{bus.Publish("echo", "", data), requestErr} {
-			tooLarge, ok := errors.AsType[*fault.TooLarge](err)
-			if !ok || tooLarge.Size != len(data) || tooLarge.Limit != bus.MaxPayload() {
-				t.Errorf("got %v, want a TooLarge with both sizes", err)
-			}
+		err := bus.Publish("echo", "", data)
+		if tooLarge, ok := errors.AsType[*fault.TooLarge](err); !ok || tooLarge.Size != len(data) || tooLarge.Limit != bus.MaxPayload() {
+			t.Errorf("got %v, want a TooLarge with both sizes", err)
 		}
 		if got, err := bus.Request(testkit.Soon(t), "echo", data[1:]); len(got) != len(data)-1 || err != nil {
 			t.Errorf("Request() of the largest payload = %d bytes, %v", len(got), err)

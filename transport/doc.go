@@ -53,7 +53,8 @@
 // # Slow links
 //
 // No transfer puts much data ahead of other messages. A lane has a window (port_pace.go), and the large requests and
-// answers of the cluster travel in pieces (nats_pieces.go). Data that is only late is not sent again. While data moves
+// answers of the cluster travel in pieces (nats_pieces.go), as do all that exceed the broker's limit
+// (nats_oversize.go). Data that is only late is not sent again. While data moves
 // slowly, the timeouts of a link (port_slack.go) and of a connection to a broker (nats_watch.go) are longer.
 // [PortConfig.Grace] stays the same, so it bounds how long a silent peer goes unnoticed.
 //

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 // As in NATS, these limit the messages and bytes that wait for one subscription, and the size of a message.
@@ -72,7 +73,8 @@ type MemoryBus struct {
 type message struct {
 	subject, reply string
 	data           []byte
-	noResponders   bool // a notice to a publisher that its subject has no subscriber
+	noResponders   bool  // a notice to a publisher that its subject has no subscriber
+	refusal        error // stands for an answer that is too large
 }
 
 // size is how much of the bound on bytes the message uses.
@@ -94,17 +96,25 @@ type subscription struct {
 
 // Publish implements [Bus]. It never blocks.
 func (b *MemoryBus) Publish(subject, reply string, data []byte) error {
-	if len(data) > maxPayload {
+	m := message{subject: subject, reply: reply, data: data}
+	if len(data) > maxPayload && !oversize.IsTaken(subject) {
 		return fmt.Errorf("publish %s: %w", subject, &fault.TooLarge{Size: len(data), Limit: maxPayload})
 	}
+	if len(data) > oversize.MaxAnswer {
+		m.data, m.refusal = nil, whyNotKept(len(data))
+	}
+	return cmp.Or(b.publish(m), m.refusal)
+}
+
+// publish sends a message of any size.
+func (b *MemoryBus) publish(m message) error {
 	b.memory.mu.RLock()
 	defer b.memory.mu.RUnlock()
 	if err := b.err(); err != nil {
-		return fmt.Errorf("publish %s: %w", subject, err)
+		return fmt.Errorf("publish %s: %w", m.subject, err)
 	}
-	m := message{subject: subject, reply: reply, data: data}
-	if b.memory.deliver(b, m) == 0 && reply != "" { // As NATS does, report that there is no subscriber.
-		b.memory.deliver(b, message{subject: reply, noResponders: true})
+	if b.memory.deliver(b, m) == 0 && m.reply != "" { // As NATS does, report that there is no subscriber.
+		b.memory.deliver(b, message{subject: m.reply, noResponders: true})
 	}
 	return nil
 }
@@ -299,13 +309,16 @@ func without(all []*subscription, gone func(*subscription) bool) []*subscription
 
 // Request implements [Bus].
 func (b *MemoryBus) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
-	inbox := "_INBOX." + strconv.FormatUint(b.memory.inboxes.Add(1), 10)
+	if len(data) > oversize.MaxRequest {
+		return nil, fmt.Errorf("request %s: %w", subject, &fault.TooLarge{Size: len(data), Limit: oversize.MaxRequest})
+	}
+	inbox := InboxPrefix + strconv.FormatUint(b.memory.inboxes.Add(1), 10) + oversize.Mark
 	s := &subscription{bus: b, subject: inbox, answer: make(chan message, 1)}
 	if err := b.add(s); err != nil {
 		return nil, fmt.Errorf("request %s: %w", subject, err)
 	}
 	defer b.memory.remove(s)
-	if err := b.Publish(subject, inbox, data); err != nil {
+	if err := b.publish(message{subject: subject, reply: inbox, data: data}); err != nil {
 		return nil, fmt.Errorf("request: %w", err)
 	}
 	select {
@@ -315,6 +328,8 @@ func (b *MemoryBus) Request(ctx context.Context, subject string, data []byte) ([
 			return nil, fmt.Errorf("request %s: %w", subject, cmp.Or(context.Cause(ctx), fault.ErrClosed))
 		case m.noResponders:
 			return nil, fmt.Errorf("request %s: %w", subject, fault.ErrUnreachable)
+		case m.refusal != nil:
+			return nil, fmt.Errorf("request %s: %w", subject, m.refusal)
 		}
 		return m.data, nil
 	case <-ctx.Done():

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"crypto/rand"
 	"slices"
 	"strings"
@@ -8,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
 // keptMark ends the inbox from which a large answer is fetched.
@@ -22,8 +25,14 @@ type keptAnswers struct {
 }
 
 type keptAnswer struct {
-	data   []byte
+	*keptData
 	expiry *time.Timer
+}
+
+// keptData is shared by equal answers. A requester that repeats a slow question gets many of those, and fetches one.
+type keptData struct {
+	data []byte
+	uses int
 }
 
 // keepAnswer serves a copy of data on a new inbox.
@@ -33,29 +42,43 @@ func (n *NATS) keepAnswer(data []byte) (inbox string, ok bool) {
 		return "", false
 	}
 	inbox = r.inbox + rand.Text() + keptMark
-	return inbox, n.kept.add(inbox, slices.Clone(data))
+	return inbox, n.kept.add(inbox, data)
 }
 
 // serveKept answers a request for a piece. The answer is empty if there is no such piece.
 func (n *NATS) serveKept(m *nats.Msg) {
 	reply := n.allowedReply(m.Subject, m.Reply)
-	if n.queue == nil && strings.HasPrefix(reply, InboxPrefix) { // A bus with a queue keeps none, and must not wait.
-		_ = n.publish(reply, "", n.kept.piece(m.Subject, m.Data)) // The requester has a timeout.
+	if !strings.HasPrefix(reply, InboxPrefix) {
+		return
 	}
+	piece := n.kept.piece(m.Subject, m.Data)
+	if len(piece) > n.MaxPayload() { // Release 0.6 asks for as much as its own server allows.
+		n.warnOfSize(reply, len(piece))
+		piece = nil
+	}
+	_ = n.put(reply, "", piece) // The requester has a timeout.
 }
 
-// add keeps data under inbox, until nobody has asked for it for keepPieces. It reports false if there is no room.
+// add keeps a copy of data under inbox, until nobody has asked for it for keepPieces. It reports false if there is no room.
 func (k *keptAnswers) add(inbox string, data []byte) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.bytes+len(data) > maxKept {
+	if len(k.all) >= maxKept/lag.Small {
 		return false
 	}
+	shared := k.find(data)
+	if shared == nil {
+		if k.bytes+len(data) > maxKept {
+			return false
+		}
+		shared = &keptData{data: slices.Clone(data)}
+		k.bytes += len(data)
+	}
+	shared.uses++
 	if k.all == nil {
 		k.all = make(map[string]keptAnswer)
 	}
-	k.bytes += len(data)
-	k.all[inbox] = keptAnswer{data, time.AfterFunc(keepPieces, func() {
+	k.all[inbox] = keptAnswer{shared, time.AfterFunc(keepPieces, func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		k.remove(inbox)
@@ -63,14 +86,27 @@ func (k *keptAnswers) add(inbox string, data []byte) bool {
 	return true
 }
 
+// find returns the kept copy of data, or nil. k.mu is held.
+func (k *keptAnswers) find(data []byte) *keptData {
+	for _, a := range k.all {
+		if bytes.Equal(a.data, data) {
+			return a.keptData
+		}
+	}
+	return nil
+}
+
 // piece returns the bytes that request names, or nil. The last piece removes the answer, and any other keeps it longer.
 func (k *keptAnswers) piece(inbox string, request []byte) []byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	a, isKept := k.all[inbox]
+	if !isKept {
+		return nil
+	}
 	s, _, ok := parseSpan(request, len(a.data))
 	switch {
-	case !isKept || !ok:
+	case !ok:
 		return nil
 	case s.to == len(a.data):
 		a.expiry.Stop()
@@ -83,6 +119,12 @@ func (k *keptAnswers) piece(inbox string, request []byte) []byte {
 
 // remove forgets the answer under inbox, if there is one. k.mu is held.
 func (k *keptAnswers) remove(inbox string) {
-	k.bytes -= len(k.all[inbox].data)
+	a, isKept := k.all[inbox]
+	if !isKept {
+		return
+	}
 	delete(k.all, inbox)
+	if a.uses--; a.uses == 0 {
+		k.bytes -= len(a.data)
+	}
 }

@@ -11,7 +11,7 @@ func TestKeptAnswers_lastUntilFetchedOrAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var k keptAnswers
 		k.add("fetched", []byte("abc"))
-		k.add("abandoned", []byte("abc"))
+		k.add("abandoned", []byte("abd"))
 		most := make([]byte, maxKept)
 		if k.add("large", most) {
 			t.Error("more than maxKept bytes are kept")
@@ -24,6 +24,23 @@ func TestKeptAnswers_lastUntilFetchedOrAbandoned(t *testing.T) {
 		got = append(got, k.piece("abandoned", span{0, 0, 3, 3}.encode(nil))...)
 		if isEmpty := k.add("large", most); string(got) != "abc" || !isEmpty {
 			t.Errorf("got %q, and all is freed: %v; want abc and true", got, isEmpty)
+		}
+	})
+}
+
+func TestKeptAnswers_shareEqualData(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var k keptAnswers
+		data := []byte("abc")
+		k.add("first", data)
+		k.add("second", data)
+		if k.bytes != len(data) {
+			t.Errorf("two equal answers take %d bytes", k.bytes)
+		}
+		whole := span{0, 0, 3, 3}.encode(nil)
+		if got := string(k.piece("first", whole)) + string(k.piece("second", whole)); got != "abcabc" || k.bytes != 0 {
+			t.Errorf("got %q, and %d bytes are left", got, k.bytes)
 		}
 	})
 }

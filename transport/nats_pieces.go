@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -14,10 +15,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 // A large message holds up its connection, and a broker drops a client that takes 6 seconds for one. So a request whose
 // ctx is watched by package lag travels in pieces, and so does its answer. Handlers get and send whole messages.
+// nats_oversize.go adds the rules for messages that exceed max_payload.
 //
 //  1. The reply subject of such a request ends with wholeMark and the size of the largest answer that may come whole.
 //  2. The answer to it has a reply subject. That is takesPieces, or an inbox from which to fetch a larger answer.
@@ -27,7 +30,7 @@ import (
 // Release 0.4 sees only a longer reply subject, and sends whole answers without one. It may share a subject with newer
 // subscribers. So a bus sends no pieces while it gets such answers, even if they are never the first.
 const (
-	wholeMark   = "~whole"
+	wholeMark   = oversize.WholeMark
 	pieceMark   = "~piece"
 	takesPieces = InboxPrefix + "pieces"
 
@@ -36,9 +39,9 @@ const (
 
 	// maxPaths is how many subjects a bus remembers. Beyond that, it starts anew.
 	maxPaths = 4096
-	// maxKept limits the bytes of the answers that wait to be fetched. Further ones are sent whole. It also limits the
-	// incomplete requests of a subscription. Further ones are dropped.
-	maxKept = 64 << 20
+	// maxKept limits the bytes of the answers that wait to be fetched. Further ones are sent whole, or refused.
+	// It also limits the incomplete requests of a subscription. Further ones are dropped, and their senders repeat them.
+	maxKept = oversize.MaxAnswer
 	// keepPieces is how long either of them waits for its next piece.
 	keepPieces = 2 * lag.MaxSlack
 )
@@ -112,19 +115,22 @@ func (n *NATS) noteOld(m *nats.Msg) {
 	n.oldAt = time.Now()
 }
 
-// requestInPieces sends a request whose ctx package lag watches, and returns the answer. It follows the rules above,
-// and prolongs the timeouts of ctx while the link is slow.
-func (n *NATS) requestInPieces(ctx context.Context, subject string, data []byte) ([]byte, error) {
+// requestInPieces sends a request that exceeds max_payload or whose ctx package lag watches, and returns the answer. It
+// follows the rules above, and prolongs the timeouts of ctx while the link is slow.
+func (n *NATS) requestInPieces(ctx context.Context, subject string, data []byte) (_ []byte, err error) {
 	p := n.pathTo(subject)
 	lag.Allow(ctx, func() time.Duration { return max(n.socket.Load().slack(), p.out.Slack(), p.in.Slack()) })
 	mark := wholeMark + strconv.Itoa(p.in.Whole())
-	if len(data) > p.out.Whole() && len(data) <= n.MaxPayload() && n.maySplit(p) {
+	switch {
+	case len(data) > n.MaxPayload():
 		mark = pieceMark + mark
-		last, err := n.sendPieces(ctx, p, subject, mark, data)
-		if err != nil {
-			return nil, err
-		}
-		data = last
+		data, err = n.sendOversized(ctx, p, subject, mark, data)
+	case len(data) > p.out.Whole() && n.maySplit(p):
+		mark = pieceMark + mark
+		data, err = n.sendPieces(ctx, p, subject, mark, data)
+	}
+	if err != nil {
+		return nil, err
 	}
 	a, err := n.roundTrip(ctx, subject, mark, data)
 	if err != nil {
@@ -146,21 +152,22 @@ func (n *NATS) requestInPieces(ctx context.Context, subject string, data []byte)
 // that the time of the handler does not count as that of the link.
 func (n *NATS) sendPieces(ctx context.Context, p *requestPath, subject, mark string, data []byte) (last []byte, err error) {
 	id, size := rand.Uint64(), len(data)
-	err = p.out.Carry(ctx, size-1, n.MaxPayload()-spanSize, func(from, to int) error {
+	err = p.out.Carry(ctx, size-1, max(n.MaxPayload()-spanSize, 1), func(from, to int) error {
 		_, err := n.roundTrip(ctx, subject, mark, span{id, from, to, size}.encode(data[from:to]))
 		return err
 	})
 	return span{id, size - 1, size, size}.encode(data[size-1:]), err
 }
 
-// fetchPieces returns the answer that announcement stands for.
+// fetchPieces returns the answer that announcement stands for. Its span ends at the size of the largest piece, because the
+// sender may be at a server with a lower max_payload. That of release 0.6 ends at zero.
 func (n *NATS) fetchPieces(ctx context.Context, p *requestPath, announcement *nats.Msg) (data []byte, err error) {
 	whole, _, ok := parseSpan(announcement.Data, maxKept)
 	if !ok {
 		return nil, errBrokenOff
 	}
 	lag.Moved(ctx, 0)
-	err = p.in.Carry(ctx, whole.size, n.MaxPayload(), func(from, to int) error {
+	err = p.in.Carry(ctx, whole.size, min(n.MaxPayload(), cmp.Or(whole.to, maxKept)), func(from, to int) error {
 		piece, err := n.roundTrip(ctx, announcement.Reply, "", span{0, from, to, whole.size}.encode(nil))
 		switch {
 		case errors.Is(err, nats.ErrNoResponders), err == nil && len(piece.Data) != to-from:
@@ -174,23 +181,31 @@ func (n *NATS) fetchPieces(ctx context.Context, p *requestPath, announcement *na
 	return data, err
 }
 
-// markAnswer applies rule 2 to a message without a reply subject. It returns what to publish in its place.
-func (n *NATS) markAnswer(subject string, data []byte) (reply string, _ []byte) {
+// markAnswer applies rule 2 to a message without a reply subject. It returns what to publish in its place, and an error if
+// that is a refusal.
+func (n *NATS) markAnswer(subject string, data []byte) (reply string, _ []byte, _ error) {
 	if !strings.HasPrefix(subject, InboxPrefix) {
-		return "", data
+		return "", data, nil
 	}
-	_, size, isMarked := strings.Cut(subject, wholeMark)
-	if !isMarked {
-		return "", data
-	}
-	whole, _ := strconv.Atoi(size) // Zero is safe.
-	// With a queue, Publish must not wait, as a subscription may.
-	if len(data) > max(whole, lag.Small) && len(data) <= n.MaxPayload() && n.queue == nil {
-		if inbox, ok := n.keepAnswer(data); ok {
-			return inbox, span{size: len(data)}.encode(nil)
+	limit := n.MaxPayload()
+	whole := limit
+	if _, size, isMarked := strings.Cut(subject, wholeMark); isMarked {
+		reply = takesPieces
+		asked, _ := strconv.Atoi(size) // Zero is safe.
+		if n.queue == nil {            // Pieces would wait in the queue.
+			whole = min(max(asked, lag.Small), limit)
 		}
 	}
-	return takesPieces, data
+	if len(data) <= whole || !oversize.IsTaken(subject) {
+		return reply, data, nil
+	}
+	if inbox, ok := n.keepAnswer(data); ok {
+		return inbox, span{to: min(limit, len(data)), size: len(data)}.encode(nil), nil
+	}
+	if len(data) > limit {
+		return notKept, []byte(strconv.Itoa(len(data))), whyNotKept(len(data))
+	}
+	return reply, data, nil
 }
 
 // joinPieces returns a handler that applies rule 3, and passes whole messages to handle.
@@ -201,7 +216,10 @@ func (n *NATS) joinPieces(handle func(subject, reply string, data []byte)) func(
 			handle(subject, reply, data)
 			return
 		}
-		switch whole, ok := j.add(time.Now(), subject, data, n.MaxPayload()); {
+		if strings.Contains(reply, objectionMark) {
+			return
+		}
+		switch whole, ok := j.add(time.Now(), subject, data, max(oversize.MaxRequest, n.MaxPayload())); {
 		case whole != nil:
 			handle(subject, reply, whole)
 		case ok:

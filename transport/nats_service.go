@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 // A ServiceConfig describes a service to the tools of NATS.
@@ -73,11 +74,8 @@ func (n *NATS) endpoint(answer func(data []byte) ([]byte, error)) micro.Handler 
 		}
 		defer n.handlers.Leave()
 		data, err := answer(r.Data())
-		if err == nil && len(data) > n.MaxPayload() {
-			err = &fault.TooLarge{Size: len(data), Limit: n.MaxPayload()}
-		}
 		if err == nil {
-			err = r.Respond(data)
+			err = n.respond(r, data)
 		}
 		if err != nil {
 			err = r.Error(codeOf(err), err.Error(), nil)
@@ -86,6 +84,17 @@ func (n *NATS) endpoint(answer func(data []byte) ([]byte, error)) micro.Handler 
 			n.log.Debug("request not answered", slog.String("subject", r.Subject()), slog.String("error", err.Error()))
 		}
 	})
+}
+
+// respond sends the answer to r. One that exceeds max_payload reaches only a bus.
+func (n *NATS) respond(r micro.Request, data []byte) error {
+	switch {
+	case len(data) <= n.MaxPayload():
+		return r.Respond(data)
+	case oversize.IsTaken(r.Reply()):
+		return n.Publish(r.Reply(), "", data)
+	}
+	return &fault.TooLarge{Size: len(data), Limit: n.MaxPayload()}
 }
 
 // codeOf returns the HTTP status for err, as NATS services do.

@@ -25,7 +25,7 @@ var uses = map[string][]string{
 	"internal/codec":    {"internal/base"},
 	"fault":             {"identity", "internal/base", "internal/codec"},
 	"context":           {"identity", "fault"},
-	"internal/link":     {"identity", "internal/base"},
+	"internal/link":     {"identity", "internal/base", "fault"},
 	"internal/process":  {"internal/base"},
 	"transport":         libraryBelow("transport"),
 	"internal/trust":    {"identity", "internal/base"},

@@ -252,6 +252,7 @@ func (c *Client) do(f func(now time.Duration)) {
 	var ended []func()
 	c.mu.Lock()
 	now := c.clock.now()
+	c.holder.fit(c.cfg.Bus.MaxPayload())
 	f(now)
 	for _, t := range c.holder.changes {
 		if h := c.holds[t]; h != nil {

@@ -244,3 +244,38 @@ func TestCheck_saysWhoDoesNotVote(t *testing.T) {
 		expect(time.Minute, "")
 	})
 }
+
+// A narrowBus is connected to a NATS server with the least max_payload.
+type narrowBus struct{ transport.Bus }
+
+func (narrowBus) MaxPayload() int { return 64_000 }
+
+func (b narrowBus) Publish(subject, reply string, data []byte) error {
+	if len(data) > b.MaxPayload() {
+		return &fault.TooLarge{Size: len(data), Limit: b.MaxPayload()}
+	}
+	return b.Bus.Publish(subject, reply, data)
+}
+
+func TestClient_takesManyLongNamesOnANarrowBus(t *testing.T) {
+	t.Parallel()
+	inWorld(t, 1, func(w *world, _ []*lease.Server) {
+		c := lease.NewClient(lease.ClientConfig{Bus: narrowBus{w.bus()}, Realm: "r", Node: identity.NodeID{Name: "n", UUID: identity.New()}})
+		defer c.Close(context.Background())
+		ctx, stop := context.WithTimeout(w.t.Context(), lease.Default)
+		defer stop()
+		var wg sync.WaitGroup
+		var failed atomic.Int32
+		for i := range 600 {
+			wg.Go(func() {
+				if _, err := c.Try(ctx, fmt.Sprintf("%0250d", i), func(error) {}); err != nil {
+					failed.Add(1)
+				}
+			})
+		}
+		wg.Wait()
+		if n := failed.Load(); n > 0 {
+			w.t.Errorf("%d claims have failed", n)
+		}
+	})
+}

@@ -20,6 +20,7 @@ const splitWait = 20 * time.Millisecond
 type holder struct {
 	node          identity.NodeID
 	lease, margin time.Duration
+	batch         int // How many claims and drops a request may have.
 
 	peers  []*peer
 	terms  map[string]*term   // All that are not released.
@@ -79,10 +80,13 @@ type ballot struct {
 
 func newHolder(node identity.NodeID, lease, margin time.Duration) *holder {
 	return &holder{
-		node: node, lease: lease, margin: min(margin, MaxMargin),
+		node: node, lease: lease, margin: min(margin, MaxMargin), batch: maxBatch,
 		terms: make(map[string]*term), taking: make(map[*term]struct{}), deadline: never, expiry: never,
 	}
 }
+
+// fit makes the next requests, and their answers, fit into messages of that size.
+func (h *holder) fit(maxPayload int) { h.batch = min(max(maxPayload/maxItem, 1), maxBatch) }
 
 // round returns how often grants are renewed, and how long an answer may take.
 func (h *holder) round() time.Duration { return min(h.lease, Default) / 10 }

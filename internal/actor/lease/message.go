@@ -23,7 +23,8 @@ const (
 
 	maxMembers = 2 * MaxVoters // How many registrars a voter counts, with those that replace others.
 
-	maxBatch = 512     // How many claims and drops a request has. With the longest names and reasons, that is 300 KB.
+	maxBatch = 512     // How many claims and drops a request has at most.
+	maxItem  = 600     // More than the bytes of one of them or of its vote, with the longest names and reason.
 	maxFence = 1 << 53 // Every reader of JSON keeps such numbers exact. Clocks reach it in the year 2255.
 	maxWhy   = 255     // How many bytes of a reason a voter keeps.
 )

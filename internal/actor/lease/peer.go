@@ -67,14 +67,14 @@ func (p *peer) send(h *holder, now time.Duration) request {
 	p.seq = h.seq
 	p.sent = now
 	p.claims = nil
-	p.dropped = min(len(p.drops), maxBatch)
+	p.dropped = min(len(p.drops), h.batch)
 	r := request{Node: h.node, Voter: p.name, Seq: p.seq, Lease: h.lease, Margin: h.margin, Drops: slices.Clone(p.drops[:p.dropped])}
 	if p.grant == nil {
 		return r
 	}
 	r.Epoch = p.grant.epoch
 	// No claim overtakes a drop, which might be for the same name and number.
-	for !p.isSilent && len(p.todo) > 0 && len(p.drops)+len(p.claims) < maxBatch {
+	for !p.isSilent && len(p.todo) > 0 && len(p.drops)+len(p.claims) < h.batch {
 		t := p.todo[0]
 		p.todo[0], p.todo = nil, p.todo[1:]
 		if t.state > holding {

@@ -3,7 +3,6 @@ package queue
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -20,8 +19,6 @@ const (
 	MaxAdds = 256
 	// maxAddsBytes keeps one message from filling a round of the dispatcher, or a slow link.
 	maxAddsBytes = 256 << 10
-	// addedBytes is the room for what the dispatcher adds to a start in its answer. What does not fit must be sent again.
-	addedBytes = 512
 	// addsLevel is the lowest [Level] that knows [Adds].
 	addsLevel = 5
 )
@@ -43,12 +40,7 @@ type Added struct {
 	Refusal Refusal        `cbor:"3,keyasint,omitempty"`
 	Why     string         `cbor:"4,keyasint,omitempty"`
 	Holder  *journal.Claim `cbor:"5,keyasint,omitempty"`
-	// IsLeftOut says that the message had no room for this answer. The start was handled, and a repeat tells how.
-	IsLeftOut bool `cbor:"6,keyasint,omitempty"`
 }
-
-// errLeftOut is the error for [Added.IsLeftOut].
-var errLeftOut = fmt.Errorf("%w: their answer was too long", ErrUnanswered)
 
 // Queued returns the run of a as the answer to a start has it, unless the dispatcher has added something. Both ends rely
 // on it, so it must not change.
@@ -63,9 +55,6 @@ func (a *Add) Queued() journal.Run {
 
 // answerTo returns what the dispatcher would have answered to add alone.
 func (a *Added) answerTo(add *Add) (Answer, error) {
-	if a.IsLeftOut {
-		return Answer{}, errLeftOut
-	}
 	answer := Answer{Run: a.Run, Refusal: a.Refusal, Why: a.Why, Holder: a.Holder}
 	if a.Refusal != 0 {
 		return answer, &RefusedError{a.Refusal, a.Why}
@@ -82,8 +71,7 @@ func (c *Client) knowsAdds() bool { return c.level.Load() >= addsLevel }
 
 // hasRoom reports whether a message whose starts have size bytes can take the further start add. The first always fits.
 func (c *Client) hasRoom(r *Adds, size int, add EncodedAdd) bool {
-	// The other half is for the answer, whose runs may be earlier ones with longer texts.
-	most := min(maxAddsBytes, c.Bus.MaxPayload()/2-len(r.All)*addedBytes)
+	most := min(maxAddsBytes, c.Bus.MaxPayload()/2) // The other half is a margin.
 	return len(r.All) == 0 || len(r.All) < MaxAdds && size+len(add) <= most
 }
 
@@ -98,26 +86,13 @@ func (c *Client) tryAdds(ctx context.Context, r *Adds) ([]Added, error) {
 }
 
 // TryInOrder sends one message with as many of adds as fit, and returns the runs of the first ones. It ends before the
-// first that has no run, for which [Client.Ask] tells why. If the answer has no room for a run, the starts from there on
-// are sent again. isUnsure says that the runs of the other starts may exist, too. An earlier dispatcher gets nothing.
+// first that has no run, for which [Client.Ask] tells why. isUnsure says that the runs of the other starts may exist,
+// too. An earlier dispatcher gets nothing.
 func (c *Client) TryInOrder(ctx context.Context, adds []*Add) (runs []*journal.Run, isUnsure bool, err error) {
-	runs, err = c.sendInOrder(ctx, adds)
-	isUnsure = errors.Is(err, ErrUnanswered)
-	for more := runs; errors.Is(err, errLeftOut); runs = append(runs, more...) {
-		if len(more) == 0 { // That run fits only into an answer of its own.
-			return runs, true, nil
-		}
-		more, err = c.sendInOrder(ctx, adds[len(runs):])
-	}
-	return runs, isUnsure, err
-}
-
-// sendInOrder is [Client.TryInOrder] for one message.
-func (c *Client) sendInOrder(ctx context.Context, adds []*Add) ([]*journal.Run, error) {
 	finding, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
 	if err := c.Find(finding); err != nil || !c.knowsAdds() {
-		return nil, err
+		return nil, false, err
 	}
 	r, size := &Adds{InOrder: true}, 0
 	for _, add := range adds {
@@ -128,16 +103,13 @@ func (c *Client) sendInOrder(ctx context.Context, adds []*Add) ([]*journal.Run, 
 		r.All, size = append(r.All, data), size+len(data)
 	}
 	added, err := c.tryAdds(ctx, r)
-	runs := make([]*journal.Run, 0, len(added))
+	runs = make([]*journal.Run, 0, len(added))
 	for i := range added {
-		if added[i].IsLeftOut {
-			return runs, errLeftOut
-		}
 		a, _ := added[i].answerTo(adds[i]) // A refusal has no run.
 		if a.Run == nil {
 			break
 		}
 		runs = append(runs, a.Run)
 	}
-	return runs, err
+	return runs, errors.Is(err, ErrUnanswered), err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -126,7 +127,6 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 	limited, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
 	add, isStart := r.(*Add)
-	mayShare := isStart
 	for isSent := false; ; isSent = true {
 		err := c.Find(limited)
 		switch {
@@ -136,9 +136,8 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 			return Answer{}, cmp.Or(context.Cause(ctx), err)
 		}
 		var a Answer
-		if mayShare {
+		if isStart {
 			a, err = c.tryShared(limited, add)
-			mayShare = !errors.Is(err, errLeftOut)
 		} else {
 			a, err = c.Try(limited, r)
 		}
@@ -155,14 +154,17 @@ func (c *Client) Ask(ctx context.Context, r Request) (Answer, error) {
 
 // Try sends r once. An [Await] gets extra time, because the dispatcher holds it as a long poll. A refusal is returned
 // as a [*RefusedError]. Any other failure becomes [ErrUnanswered], since r may have arrived, and makes the client look
-// for the dispatcher again. The exception is a message that was too large to send.
+// for the dispatcher again. The exception is a request or an answer that was too large.
 func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	timeout := AnswerTimeout
 	if _, isAwait := r.(*Await); isAwait {
 		timeout += Park
 	}
 	a, err = c.send(ctx, r, timeout)
-	if err != nil && !errors.As(err, new(*fault.TooLarge)) {
+	if oversize.IsUnsent(err) && c.shorten(r) {
+		a, err = c.send(ctx, r, timeout)
+	}
+	if err != nil && !oversize.Is(err) {
 		// Forget the last answer, so that the next request pings first.
 		c.answered.Store(nil)
 		return Answer{}, ErrUnanswered
@@ -252,10 +254,24 @@ func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 	return errors.Is(err, fault.ErrUnreachable)
 }
 
-// Fit applies the limits of the history to r, and makes it fit into a request.
-func (c *Client) Fit(r *journal.RunRecord) {
-	journal.Internal(door.Key{}).Trim(r)
-	r.Fit(c.Bus.MaxPayload() - 2*MaxInline)
+// Trim applies the limits of the history to r.
+func Trim(r *journal.RunRecord) { journal.Internal(door.Key{}).Trim(r) }
+
+// shorten fits the records in r to one message of the bus, because registrars of release 0.6 take no more. It reports
+// whether r is of a kind that has records.
+func (c *Client) shorten(r Request) bool {
+	room := c.Bus.MaxPayload() - 2*MaxInline
+	switch r := r.(type) {
+	case *Add:
+		r.Record.Fit(room)
+	case *Exchange:
+		for i := range r.Ended {
+			r.Ended[i].Fit(room)
+		}
+	default:
+		return false
+	}
+	return true
 }
 
 // Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise

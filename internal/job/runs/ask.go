@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -49,6 +50,9 @@ func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) e
 		data, err := hedge.Ask(limited, q.Bus, t.Subject(q.Realm), queue.Marshal(question), t.Slow)
 		if err == nil {
 			return queue.Unmarshal(data, answer)
+		}
+		if oversize.Is(err) {
+			return fmt.Errorf("ask a registrar about %s: %w", t.Name, err)
 		}
 		text := fmt.Sprintf("no registrar answers a question about %s: %v", t.Name, err)
 		// The time for retries counts from the first failure.

@@ -55,8 +55,7 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
 	q, add := s.queueClient(), r.Inline(ctx)
-	// Trim the record to the limits of the history and of one message.
-	q.Fit(&add.Record)
+	queue.Trim(&add.Record)
 	data := add.Waiting.Request
 	if len(data) <= queue.MaxInline {
 		return add, nil

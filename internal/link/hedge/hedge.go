@@ -95,7 +95,11 @@ func Ask(ctx context.Context, bus Bus, subject string, data []byte, slow time.Du
 			})
 		}
 	})
-	answer, err := bus.Request(own, subject, data)
+	to := subject
+	if len(data) > lag.Small { // It may travel in pieces, which a queue group would spread over the registrars.
+		to += ToAll
+	}
+	answer, err := bus.Request(own, to, data)
 	if err != nil && len(other) > 0 {
 		return <-other, nil
 	}

@@ -53,27 +53,6 @@ func (s *queueState) addFor(c *call, a *queue.Add) {
 	c.isAsExpected = c.answer.Run != nil && *c.answer.Run == expected
 }
 
-// encodeAnswer returns the answer to the whole message, for a bus with that limit.
-func (m *sharedCall) encodeAnswer(maxPayload int) []byte {
-	const (
-		headBytes  = 256 // For the rest of the answer, and for what the bus adds.
-		shortBytes = 24  // For a [queue.Added] that has only an id, or is left out.
-	)
-	all := m.answers()
-	if data := encodeAnswer(queue.Answer{Added: all}); len(data)+headBytes <= maxPayload {
-		return data
-	}
-	room := maxPayload - headBytes - len(all)*shortBytes
-	for i := range all {
-		extra := max(len(queue.Marshal(&all[i]))-shortBytes, 0)
-		if extra > max(room, 0) {
-			all[i], extra = queue.Added{IsLeftOut: true}, 0
-		}
-		room -= extra
-	}
-	return encodeAnswer(queue.Answer{Added: all})
-}
-
 // answers returns the answers to the starts of m. They lack the runs that the sender knows.
 func (m *sharedCall) answers() []queue.Added {
 	all := make([]queue.Added, 0, len(m.calls))

@@ -1,28 +1,21 @@
 package dispatch
 
 import (
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// A narrowBus takes only small messages, and a millisecond for each answer.
-type narrowBus struct{ journal.Bus }
+// A slowBus takes a millisecond for each answer.
+type slowBus struct{ journal.Bus }
 
-func (narrowBus) MaxPayload() int { return 64 << 10 }
-
-func (b narrowBus) Publish(subject, reply string, data []byte) error {
-	if len(data) > b.MaxPayload() {
-		return &fault.TooLarge{Size: len(data), Limit: b.MaxPayload()}
-	}
+func (b slowBus) Publish(subject, reply string, data []byte) error {
 	time.Sleep(time.Millisecond)
 	return b.Bus.Publish(subject, reply, data)
 }
@@ -31,14 +24,13 @@ func TestAdds_areAnsweredAlthoughTheirRunsExceedAMessage(t *testing.T) {
 	inWorld(t, func(w *world) {
 		unique := func(a *queue.Add) { a.Record.Run.Unique = "u" }
 		holder := w.add(unique, func(a *queue.Add) { a.Record.Run.Label = strings.Repeat("x", 8<<10) })
-		var log strings.Builder
 		bus := transport.NewMemory().Attach()
 		defer bus.Close()
-		w.cfg.Bus, w.cfg.Logger = narrowBus{bus}, slog.New(slog.NewTextHandler(&log, nil))
+		w.cfg.Bus = slowBus{bus}
 		d, err := Start(w.cfg)
 		w.check(err)
 		synctest.Wait()
-		c, adds := &queue.Client{Bus: w.cfg.Bus}, make([]*queue.Add, 30)
+		c, adds := &queue.Client{Bus: w.cfg.Bus}, make([]*queue.Add, 200)
 		for i := range adds {
 			adds[i] = start(unique)
 		}
@@ -55,18 +47,5 @@ func TestAdds_areAnsweredAlthoughTheirRunsExceedAMessage(t *testing.T) {
 		}
 		wg.Wait()
 		d.Close()
-		if strings.Contains(log.String(), "too large") {
-			w.Errorf("an answer is lost: %s", &log)
-		}
 	})
-}
-
-func TestAnswer_thatIsTooLargeIsLogged(t *testing.T) {
-	t.Parallel()
-	var log strings.Builder
-	cfg := Config{Bus: narrowBus{}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-	cfg.answer("reply", queue.Answer{Data: make([]byte, cfg.Bus.MaxPayload())})
-	if !strings.Contains(log.String(), "too large") {
-		t.Errorf("the log has %q", &log)
-	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -102,7 +101,7 @@ func (c *call) send(cfg *Config) {
 		return
 	}
 	if c.message != nil {
-		cfg.publishAnswer(c.reply, c.message.encodeAnswer(cfg.Bus.MaxPayload()))
+		cfg.answer(c.reply, queue.Answer{Added: c.message.answers()})
 		return
 	}
 	cfg.answer(c.reply, c.answer)
@@ -242,20 +241,9 @@ func (in *inbox) put(c *call) {
 }
 
 // answer sends an answer. If it is lost, the request is repeated.
-func (c *Config) answer(reply string, a queue.Answer) { c.publishAnswer(reply, encodeAnswer(a)) }
-
-func encodeAnswer(a queue.Answer) []byte {
+func (c *Config) answer(reply string, a queue.Answer) {
 	a.Level = queue.Level
-	return queue.Marshal(a)
-}
-
-// publishAnswer sends an encoded answer. It logs only the failure that a repeat of the request does not mend.
-func (c *Config) publishAnswer(reply string, data []byte) {
-	if large, ok := errors.AsType[*fault.TooLarge](c.Bus.Publish(reply, "", data)); ok {
-		// Log: An answer of the queue exceeds the `max_payload` of the brokers, so its request fails as if no registrar had
-		// answered. Raise that limit.
-		c.Logger.Warn("answer of the queue too large", slog.Int("bytes", large.Size), slog.Int("limit", large.Limit))
-	}
+	_ = c.Bus.Publish(reply, "", queue.Marshal(a))
 }
 
 // gather returns the batch of calls for one round: first, and as many waiting calls as the limits on count and size

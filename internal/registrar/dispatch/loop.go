@@ -341,8 +341,10 @@ func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
 	}
 	s.prefetch.recall(isMaintenanceDue)
 	for node, n := range s.round.notices {
-		// A lost notice does no harm, because maintenance repeats whatever still applies.
-		_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", queue.Marshal(n))
+		n.Split(s.cfg.Bus.MaxPayload(), func(data []byte) {
+			// A lost notice does no harm, because maintenance repeats whatever still applies.
+			_ = s.cfg.Bus.Publish(queue.NoticeSubject(s.cfg.Realm, node), "", data)
+		})
 	}
 }
 

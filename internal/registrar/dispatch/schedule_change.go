@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
 	"github.com/tandem-actors/tandem/journal"
@@ -260,7 +261,7 @@ func (st *scheduleTable) list(ctx context.Context, r *queue.ScheduleRequest) (qu
 		}
 	}
 	a, err := st.describe(ctx, found[:min(len(found), size)]...)
-	for len(a.Schedules) > 1 && len(queue.Marshal(a)) > st.cfg.Bus.MaxPayload()/2 {
+	for len(a.Schedules) > 1 && len(queue.Marshal(a)) > oversize.Page/2 {
 		a.Schedules = a.Schedules[:len(a.Schedules)/2]
 	}
 	a.More = len(found) > len(a.Schedules)

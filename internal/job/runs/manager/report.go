@@ -91,9 +91,8 @@ func (m *Manager) report(r *run) {
 		return
 	}
 	m.node.Journal().Report(record)
-	// The journal may drop the record under load. The outbox then resends it to the dispatcher, so it must fit into one
-	// message.
-	m.dispatcher.Fit(&record)
+	// The journal may drop the record under load. The outbox then resends it to the dispatcher.
+	queue.Trim(&record)
 	m.outbox.addEnd(record, nil)
 }
 

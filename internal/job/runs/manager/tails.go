@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 const (
@@ -35,6 +36,7 @@ const (
 // A tailSaver saves the latest output of open runs in the history, so that it outlasts a crash of this node (R17). It
 // polls, so that short runs cost nothing. The manager's lock guards its fields.
 type tailSaver struct {
+	limit     oversize.Limit // Of one report.
 	m         *Manager
 	wake      chan struct{}
 	isPolling bool
@@ -74,13 +76,14 @@ func (s *tailSaver) saveAll(ctx context.Context) {
 
 // saveRound sends the tails that are due, and waits until they are stored.
 func (s *tailSaver) saveRound(ctx context.Context) error {
-	report, sent := s.nextReport(time.Now(), s.m.dispatcher.Bus.MaxPayload())
+	report, sent := s.nextReport(time.Now(), s.limit.Size(s.m.dispatcher.Bus.MaxPayload()))
 	if len(sent) == 0 {
 		return nil
 	}
 	ctx, stop := lag.WithTimeout(ctx, tailTimeout)
 	defer stop()
 	if err := s.m.node.Journal().Internal(door.Key{}).SaveTails(ctx, queue.Marshal(report)); err != nil {
+		s.limit.Lower(err)
 		return err
 	}
 	s.m.mu.Lock()
@@ -95,19 +98,19 @@ func (s *tailSaver) saveRound(ctx context.Context) error {
 }
 
 // nextReport returns the tails for one round, and their states. Those that have been due the longest come first.
-func (s *tailSaver) nextReport(now time.Time, maxPayload int) (report runs.TailReport, sent []*savedTail) {
+func (s *tailSaver) nextReport(now time.Time, limit int) (report runs.TailReport, sent []*savedTail) {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	s.revision++
 	report.Revision = s.revision
-	room := min(tailRoundBytes, maxPayload/4)
+	room := min(tailRoundBytes, limit/4)
 	for _, t := range s.findDue(now) {
 		tail := t.current()
 		pause := time.Duration(tail.Size()/tailRate) * time.Second
 		t.due = now.Add(min(max(pause, minTailPause), maxTailPause))
 		// The cache has dropped all frames, or the newest is too large. An earlier tail is better than none.
 		isEmpty := !tail.IsOver && tail.Size() == t.head.Size()
-		if isEmpty || tail.Size() > maxPayload/2 {
+		if isEmpty || tail.Size() > limit/2 {
 			continue
 		}
 		t.sent = t.run.output.newest(withText)
