@@ -301,10 +301,13 @@ func (n *Node) encodeWithin(b *batch, room int) []byte {
 	b.Version, b.Node = wireVersion, n.id
 	for {
 		data := must.Get(encoder.Marshal(b))
-		if len(data) > room && (b.Runs.halve() || b.halveActors() || b.halvePoolWork()) {
+		if len(data) <= room {
+			return data
+		}
+		if b.Runs.halve() || b.halveActors() || b.halvePoolWork() {
 			continue
 		}
-		if len(data) <= room || len(b.Events) == 0 {
+		if len(b.Events) == 0 {
 			return data
 		}
 		half := len(b.Events) / 2

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -78,7 +77,7 @@ func TestRequest_crossesServersWithDifferentLimits(t *testing.T) {
 	var first *server.Options
 	low := dialUntilEnd(t, external.Start(t, narrow+"\n"+cluster, func(o *server.Options) { first = o }).ClientURL(), 0)
 	high := dialUntilEnd(t, external.Start(t, cluster, func(o *server.Options) {
-		o.Routes = []*url.URL{{Scheme: "nats", Host: fmt.Sprint("127.0.0.1:", first.Cluster.Port)}}
+		o.Routes = server.RoutesFromStr(fmt.Sprint("nats://127.0.0.1:", first.Cluster.Port))
 	}).ClientURL(), 0)
 	for subject, ends := range map[string][2]*transport.NATS{"up": {low, high}, "down": {high, low}} {
 		bustest.Echo(t, ends[1], subject)

@@ -13,9 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 )
 
+// These are the sizes of messages that travel in pieces. MaxRequest and MaxAnswer bound the memory that one of them
+// takes.
 const (
-	// MaxRequest and MaxAnswer bound the memory that one message takes.
-	//
 	// Limit (cluster): Request between nodes and servers, and its answer: {bytes} and {MaxAnswer bytes}, with any
 	// `max_payload` of NATS. The request fails at once, and the error has the size.
 	MaxRequest = 8 << 20
