@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// lastExportWait is how long a server that closes waits for the export of its last counts.
+// Limit (cluster): Time for which a registrar that stops waits for a collector to take its last counts: {}.
 const lastExportWait = 500 * time.Millisecond
 
 // export gives the series of /metrics to OpenTelemetry whenever it collects, until stop is called. A series that collect
@@ -49,12 +50,21 @@ func (m *metrics) export() (stop func(context.Context)) {
 	}
 }
 
-// flush has provider export now, if it can.
+// flush has provider export now, if it can. A collector that hangs gets only half of the time of ctx, because open
+// requests have yet to end.
 func flush(ctx context.Context, provider metric.MeterProvider) {
-	if p, ok := orGlobal(provider).(interface{ ForceFlush(context.Context) error }); ok {
-		ctx, stop := context.WithTimeout(ctx, lastExportWait)
-		defer stop()
-		_ = p.ForceFlush(ctx) // The SDK reports its own losses.
+	p, canFlush := orGlobal(provider).(interface{ ForceFlush(context.Context) error })
+	if !canFlush {
+		return
+	}
+	wait := lastExportWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	ctx, stop := context.WithTimeout(ctx, wait)
+	defer stop()
+	if err := p.ForceFlush(ctx); err != nil && ctx.Err() != nil { // Other errors may only say that it has been shut down.
+		otel.Handle(fmt.Errorf("export the last metrics of the registrar: %w", err))
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/otlptranslator"
@@ -70,4 +72,24 @@ func TestExport_leavesOutWhatIsNoLongerKnown(t *testing.T) {
 	if p.names["tandem.function.failing"] || p.names["tandem.functions.failing"] || !p.names["tandem.registrar.ready"] {
 		t.Errorf("while the store does not answer, got %v", p.names)
 	}
+}
+
+// A hangingProvider has a collector that does not answer.
+type hangingProvider struct{ metric.MeterProvider }
+
+func (hangingProvider) ForceFlush(ctx context.Context) error {
+	<-ctx.Done()
+	return nil
+}
+
+func TestExport_leavesTimeForTheRestOfAStop(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithTimeout(t.Context(), time.Millisecond)
+		defer stop()
+		flush(ctx, hangingProvider{})
+		if ctx.Err() != nil {
+			t.Error("the collector has used up the time")
+		}
+	})
 }
