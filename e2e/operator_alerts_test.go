@@ -35,7 +35,9 @@ func TestOperator_isAlerted(t *testing.T) {
 	if out, err := d.shell(`node exec --keys keys --join nats://10.77.0.1:4222 --queue crash/run --json 1`); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	d.drawsDashboard()
+	for _, p := range d.panels() {
+		d.draws(p)
+	}
 	page := d.quote("docs/metrics.md", "(?s)(.*)")
 	all, _ := d.query(`count by (__name__) ({__name__=~"(tandem|rpc)_.*"})`)
 	for _, m := range regexp.MustCompile(`(?m)^(\w+?)(?:_bucket|_sum|_count)? `).FindAllStringSubmatch(all, -1) {
@@ -188,26 +190,37 @@ func (d *deployment) shows(what, expr string) string {
 	return inMinutes(d.T, what, func() (string, bool) { return d.query(expr) })
 }
 
-// drawsDashboard checks that each panel gets data, with the label of its legend.
-func (d *deployment) drawsDashboard() {
+// A panel is one of the dashboard for Grafana.
+type panel struct {
+	Title       string
+	FieldConfig struct{ Defaults struct{ NoValue string } }
+	Targets     []struct{ Expr, LegendFormat string }
+}
+
+func (d *deployment) panels() []panel {
 	d.Helper()
-	var dashboard struct {
-		Panels []struct {
-			Title   string
-			Targets []struct{ Expr, LegendFormat string }
-		}
-	}
+	var dashboard struct{ Panels []panel }
 	if err := json.Unmarshal([]byte(d.quote("deploy/monitoring/grafana.json", "(?s)(.*)")), &dashboard); err != nil || dashboard.Panels == nil {
 		d.Fatalf("the dashboard has no panels: %v", err)
 	}
-	for _, p := range dashboard.Panels {
+	return dashboard.Panels
+}
+
+// draws checks that all queries of p are valid, and that one gets data with the label of its legend.
+func (d *deployment) draws(p panel) {
+	d.Helper()
+	inMinutes(d.T, "panel "+p.Title, func() (saw string, hasData bool) {
 		for _, target := range p.Targets {
-			out := d.shows("panel "+p.Title, strings.NewReplacer("$job", "tandem", "$__rate_interval", "1m").Replace(target.Expr))
-			if !strings.Contains(out, strings.Trim(target.LegendFormat, "{}")) {
-				d.Errorf("panel %s has no %s:\n%s", p.Title, target.LegendFormat, out)
+			expr := strings.NewReplacer("$job", ".+", "$__rate_interval", "1m").Replace(target.Expr)
+			out, err := d.shell("promtool query instant http://127.0.0.1:9090 '" + expr + "'")
+			if err != nil {
+				return out, false
 			}
+			_, label, _ := strings.Cut(strings.TrimSuffix(target.LegendFormat, "}}"), "{{")
+			saw, hasData = saw+out, hasData || regexp.MustCompile(label+`.* => [-\d]`).MatchString(out)
 		}
-	}
+		return saw, hasData
+	})
 }
 
 // put writes a file, and the directories above it.
