@@ -31,7 +31,7 @@ func TestOperator_chartFeedsPanelsAndAlerts(t *testing.T) {
 			t.Parallel()
 			r := install(t, value, "registrar.replicas=3", "keys.creator=hook", "serviceMonitor.enabled=true", "networkPolicy.enabled=false",
 				"node.replicas=1", "nodes.app.go.enabled=true", "nodes.app.image.repository=busy", "nodes.app.image.tag=v1",
-				"node.config.pools.env.command={env}")
+				"node.config.pools.env.command={env}", "node.config.pools.env.protocol=lines")
 			r.startPods("tandem-registrar")
 			r.startPods("tandem-node-app", filepath.Join(programs, "busy"))
 			r.scrape()

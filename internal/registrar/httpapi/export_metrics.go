@@ -16,7 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// Limit (cluster): Time for which a registrar that stops waits for a collector to take its last counts: {}.
+// Limit (cluster): Time for which a registrar that stops waits for a collector to take its last counts: {}. They are then lost.
 const lastExportWait = 500 * time.Millisecond
 
 // export gives the series of /metrics to OpenTelemetry whenever it collects, until stop is called. A series that collect
