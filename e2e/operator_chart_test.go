@@ -71,7 +71,7 @@ func (d *deployment) feedsAlerts(hasTLS bool) {
 	}
 	used := regexp.MustCompile(`\btandem_\w+`).FindAllString(d.quote("deploy/monitoring/alerts.yaml", "(?s)(.*)"), -1)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(used))) {
-		isLabel := slices.Contains([]string{"tandem_pool", "tandem_node", "tandem_node_uuid"}, name)
+		isLabel := slices.Contains([]string{"tandem_pool", "tandem_node", "tandem_node_uuid", "tandem_actor_kind", "tandem_task_outcome"}, name)
 		needsServers := strings.HasPrefix(name, "tandem_certificate") || strings.HasPrefix(name, "tandem_machine")
 		if !isLabel && (hasTLS || !needsServers) {
 			d.shows("an alert gets "+name, cmp.Or(standIns[name], name))
