@@ -21,8 +21,14 @@ func (c countedJobs) Ends() (map[string]work.Pool, bool) {
 
 func (countedJobs) CountPool(string) func() { return func() {} }
 
-func (countedJobs) Load(string, func(string) bool) map[string]*work.Actor {
-	return make(map[string]*work.Actor)
+// Load gives the name jobsOf a running job, which is the deepest part of an answer.
+func (countedJobs) Load(jobsOf string, _ func(string) bool) map[string]*work.Actor {
+	all := make(map[string]*work.Actor)
+	if jobsOf != "" {
+		opener := identity.ActorID{Name: "ann", UUID: identity.New(), Node: identity.NodeID{Name: "n", UUID: identity.New()}}
+		all[jobsOf] = &work.Actor{Name: jobsOf, Work: work.Pool{Jobs: []work.Job{{Opener: opener}}}}
+	}
+	return all
 }
 
 func TestAnswerPools_reportsEachJobOnceToRegistrarsOfAnyRelease(t *testing.T) {

@@ -180,7 +180,7 @@ const maxBatch = 256
 var (
 	encoder = must.Get(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
 	decoder = must.Get(cbor.DecOptions{
-		MaxNestedLevels: 8, MaxArrayElements: 2 * maxBatch, MaxMapPairs: 64, UTF8: cbor.UTF8DecodeInvalid,
+		MaxNestedLevels: 10, MaxArrayElements: 2 * maxBatch, MaxMapPairs: 64, UTF8: cbor.UTF8DecodeInvalid,
 	}.DecMode())
 )
 
