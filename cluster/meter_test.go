@@ -253,7 +253,7 @@ func TestMeter_hasFewSeries(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a, ofA := w.measured("a")
 		for i := range 200 {
-			p := w.spawn(a, fmt.Sprintf("user-%c%c", 'g'+i/20, 'g'+i%20), metered.Serve(func(context.Context, int) (int, error) {
+			p := w.spawn(a, fmt.Sprintf("user-%d", i), metered.Serve(func(context.Context, int) (int, error) {
 				return 0, cluster.ErrBusy
 			}))
 			if _, err := metered.Call(w.ctx(), p, 1); err == nil {

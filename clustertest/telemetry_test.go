@@ -130,10 +130,9 @@ func TestTelemetry_keepsCancelsWithTheSamplerOfAProgram(t *testing.T) {
 	t.Parallel()
 	rare := sdktrace.TraceIDRatioBased(0.0001)
 	for name, sampler := range map[string]sdktrace.Sampler{
-		"never":             sampling.KeepCancels(sdktrace.NeverSample()),
-		"by ratio":          sampling.KeepCancels(rare),
-		"by parent":         sampling.KeepCancels(sdktrace.ParentBased(sdktrace.NeverSample())),
-		"without a wrapper": sdktrace.ParentBased(rare),
+		"never":     sampling.KeepCancels(sdktrace.NeverSample()),
+		"by ratio":  sampling.KeepCancels(rare),
+		"by parent": sampling.KeepCancels(sdktrace.ParentBased(sdktrace.NeverSample())),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

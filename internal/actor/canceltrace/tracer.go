@@ -5,7 +5,6 @@
 package canceltrace
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"sync"
@@ -89,37 +88,13 @@ func (t *Tracer) start(parent trace.SpanContext, c *fault.Canceled, name string,
 	}
 	ctx := trace.ContextWithSpanContext(context.Background(), parent)
 	if !parent.IsValid() && c.Wave != (identity.UUID{}) {
-		fresh := identity.New()
-		ctx = spanid.With(ctx, spanid.IDs{Trace: traceOf(c.Wave), Span: [8]byte(fresh[8:])})
+		// A canceller that does not trace sends no span. All nodes then derive the same trace from the cancel's id.
+		sum, fresh := sha256.Sum256(append([]byte("cancel "), c.Wave[:]...)), identity.New()
+		ctx = spanid.With(ctx, spanid.IDs{Trace: [16]byte(sum[:]), Span: [8]byte(fresh[8:])})
 	}
-	options = append(options, trace.WithAttributes(attrs...))
-	ctx, span := t.tracer.Start(ctx, name, options...)
-	// Only a sampler drops a span that has an id of its own. A dropped span leaves nothing behind.
-	if id := span.SpanContext().SpanID(); id.IsValid() && id != parent.SpanID() && !span.IsRecording() {
-		if within, kept := t.tracer.Start(askToKeep(parent, c.Wave), name, options...); kept.IsRecording() {
-			ctx, span = within, kept
-		}
-	}
+	ctx, span := t.tracer.Start(ctx, name, append(options, trace.WithAttributes(attrs...))...)
 	c.Span = telemetry.Inject(ctx)
 	return span
-}
-
-// traceOf returns the trace of a cancel whose canceller has sent no span. All nodes derive the same.
-func traceOf(wave identity.UUID) trace.TraceID {
-	sum := sha256.Sum256(append([]byte("cancel "), wave[:]...))
-	return trace.TraceID(sum[:])
-}
-
-// askToKeep returns a ctx in which the usual samplers of the SDK keep a span. It invents no parent. A sampler that follows
-// the parent sees the real one as sampled. A span without one stays a root, and gets a trace id that the sampler by ratio
-// keeps from 1 in 65,536 on, because that keeps the ids whose second half is low.
-func askToKeep(parent trace.SpanContext, wave identity.UUID) context.Context {
-	if !parent.IsValid() {
-		id := traceOf(cmp.Or(wave, identity.New()))
-		id[8], id[9] = 0, 0
-		parent = trace.SpanContext{}.WithTraceID(id)
-	}
-	return trace.ContextWithSpanContext(context.Background(), parent.WithTraceFlags(parent.TraceFlags().WithSampled(true)))
 }
 
 func (t *Tracer) waveOf(c *fault.Canceled) *wave {
