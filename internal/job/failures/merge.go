@@ -70,21 +70,29 @@ func (f *family) findNames() (found slotSet) {
 			found |= 1 << i
 		}
 	}
+	for _, m := range f.groups {
+		if found != 0 { // The length of a name decides where its message is cut.
+			found |= m.shape.tail
+		}
+	}
 	return found
 }
 
 func (f *family) holdsNames(i int) bool {
 	weight, weightOf := 0, make(map[string]int)
-	alike := make(map[string]int) // How many groups have the same other words.
+	alike := make(map[string]int) // How many different words have the same other words.
+	seen := make(map[[2]string]bool)
 	for _, m := range f.groups {
 		if i >= len(m.shape.slots) {
 			return false
 		}
-		slot, others := m.shape.slots[i], m.shape.words(f.names|1<<i)
+		slot, others := m.shape.slots[i], m.shape.words(f.names|m.shape.tail|1<<i)
 		more := max(0, weights[min(slot.signs, len(weights)-1)]-weightOf[slot.word])
 		weight += more
 		weightOf[slot.word] += more
-		if alike[others]++; weight >= enough || alike[others] == manyWords {
+		alike[others] += count(!seen[[2]string{others, slot.word}])
+		seen[[2]string{others, slot.word}] = true
+		if weight >= enough || alike[others] == manyWords {
 			return true
 		}
 	}

@@ -22,6 +22,7 @@ func (s slotSet) has(i int) bool { return s&(1<<i) != 0 }
 type shape struct {
 	around []string // One more than slots.
 	slots  []slot
+	tail   slotSet // The last slot, if it is the end of a message that was cut.
 }
 
 type slot struct {
@@ -32,11 +33,17 @@ type slot struct {
 // anyName stands for the names in which the failures of a group differ.
 const anyName = "<name>"
 
-const wordPart = `(?:<n>|<path>|<url>|[\pL\pM\pN_@…+%~/-])+`
+const (
+	// unspaced has the scripts that put no spaces between words.
+	unspaced = `\p{Han}\p{Hiragana}\p{Katakana}\p{Thai}ー`
+	wordPart = `(?:<n>|<path>|<url>|[^\PL` + unspaced + `]|[\pM\pN_@…+%~/-])+`
+)
 
 var (
 	// word matches a word of a result of generalize, such as ann, o'brien, ann.lee@… or db<n>.example.com:<n>.
-	word = lazy.Regexp(wordPart + `(?:[.:']` + wordPart + `)*`)
+	word = lazy.Regexp(wordPart + `(?:[.:']` + wordPart + `)*|[` + unspaced + `]+`)
+	// clause matches text without spaces that is longer than the names in its script.
+	clause = lazy.Regexp(`^[` + unspaced + `]{4}`)
 	// subword matches the parts of a code such as NoSuchKey or rate_limited.
 	subword = lazy.Regexp(`\p{Lu}+\p{Ll}*|\p{Ll}+`)
 	// dotted matches the name of a host or a file.
@@ -49,25 +56,45 @@ var (
 func shapeOf(pattern string) (s shape) {
 	var before [2]string // The last two words, the nearest first.
 	done := 0            // The end of the last slot.
+	var starts []int     // Of all words.
 	for at := 0; len(s.slots) < maxSlots; {
 		found := word().FindStringIndex(pattern[at:])
 		if found == nil {
 			break
 		}
 		start := at + found[0]
+		starts = append(starts, start)
 		if strings.Contains(pattern[at:start], ":") && roleOf(before[0]) == linksNext && !isCodeWord(before[0]) {
 			before[0] = "" // The clause has ended.
 		}
 		end, isQuoted := endOfName(pattern, start, at+found[1])
 		text := pattern[start:end]
-		if signs, ok := signsOf(text, before, isQuoted, endsClause(pattern[end:])); ok {
+		signs, ok := signsOf(text, before, isQuoted, endsClause(pattern[end:]))
+		if ok && (signs > 0 || text != pattern) { // A word alone is the cause.
 			s.around, s.slots = append(s.around, pattern[done:start]), append(s.slots, slot{text, signs})
 			done = end
 		}
 		before, at = [2]string{text, before[0]}, end
 	}
 	s.around = append(s.around, pattern[done:])
+	isCut := strings.HasSuffix(pattern, "…") && !strings.HasSuffix(pattern, "@…")
+	if isCut && len(starts) > tailStep {
+		return s.withTail(pattern, starts[(len(starts)-1)/tailStep*tailStep])
+	}
 	return s
+}
+
+// tailStep is the most words in the tail of a message that was cut. A longer name moves the cut, but seldom to another
+// multiple of this.
+const tailStep = 8
+
+// withTail returns s with pattern[start:] as its last slot. A word begins at start.
+func (s shape) withTail(pattern string, start int) shape {
+	i, done := 0, 0
+	for ; i < len(s.slots) && done+len(s.around[i]) < start; i++ {
+		done += len(s.around[i]) + len(s.slots[i].word)
+	}
+	return shape{append(s.around[:i], pattern[done:start], ""), append(s.slots[:i], slot{word: pattern[start:]}), 1 << i}
 }
 
 // endOfName extends the word pattern[start:end] to a name of several words: all that is in quotes, unless that is a
@@ -110,19 +137,19 @@ func signsOf(text string, before [2]string, isQuoted, isLast bool) (signs int, o
 	switch {
 	case strings.ContainsAny(text, "0123456789") || !strings.ContainsFunc(text, unicode.IsLetter):
 		return 0, false // generalize has kept these digits as a code.
-	case hasFormOfName(text):
+	case hasFormOfName(text), isQuoted && roleOf(before[0]) == isNamed:
 		return 2, true
-	case tellsCause(text), isCodeWord(before[0]):
+	case tellsCause(text), isCodeWord(before[0]), isLack(before):
 		return 0, false
 	}
 	// In "failed to parse", a verb follows.
 	isVerb := strings.EqualFold(before[0], "to") && roleOf(before[1]) == tellsWhy
-	isAnnounced := roleOf(before[0]) == namesNext && !isVerb
+	isAnnounced := roleOf(before[0]) == isNamed || roleOf(before[0]) == namesNext && !isVerb
 	if isQuoted {
 		return 1 + count(isAnnounced), true
 	}
 	switch {
-	case roleOf(text) != 0, isVerb, isLast && isParticiple(text):
+	case roleOf(text) != 0, isVerb, isLast && isParticiple(text), clause().MatchString(text):
 		return 0, false
 	case isAnnounced:
 		return 1 + count(isProperNoun(text)), true
@@ -130,6 +157,11 @@ func signsOf(text string, before [2]string, isQuoted, isLast bool) (signs int, o
 		return 0, false // As in "is sealed", or ENOSPC.
 	}
 	return count(strings.ContainsAny(text, "<'")), true // As in user<n>, or ann's.
+}
+
+// isLack reports whether the two words, the nearest first, are like "out of". What follows them is the cause.
+func isLack(before [2]string) bool {
+	return strings.EqualFold(before[0], "of") && slices.Contains([]string{"out", "lack", "because"}, strings.ToLower(before[1]))
 }
 
 // hasFormOfName reports whether text is an address, a file, a host or an entity, or has been masked as a whole.
@@ -192,7 +224,9 @@ func (s shape) foundIn(text string) (found slotSet) {
 }
 
 // frame returns what all messages have in common that differ only in their slots.
-func (s shape) frame() string { return strings.Join(s.around, "\x00") + string(rune('0'+len(s.slots))) }
+func (s shape) frame() string {
+	return strings.Join(s.around, "\x00") + string(rune('0'+len(s.slots))) + strings.Repeat("…", count(s.tail != 0))
+}
 
 // words returns the words of the slots, without those in names.
 func (s shape) words(names slotSet) string {
@@ -210,7 +244,9 @@ func (s shape) words(names slotSet) string {
 func (s shape) text(names slotSet) string {
 	var b strings.Builder
 	for i, slot := range s.slots {
-		if names.has(i) {
+		if (names & s.tail).has(i) {
+			slot.word = "…"
+		} else if names.has(i) {
 			slot.word = anyName
 		}
 		b.WriteString(s.around[i] + slot.word)

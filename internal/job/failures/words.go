@@ -11,6 +11,7 @@ type role uint8
 const (
 	plain     role = iota + 1 // It is common in messages.
 	namesNext                 // A name often follows it.
+	isNamed                   // It is a thing that has a name, which often follows it.
 	linksNext                 // What follows it says what is the matter, as after "is" or "status".
 	tellsWhy                  // It tells causes apart, also as a part of a code such as AccessDenied or rate_limited.
 )
@@ -32,7 +33,8 @@ var roles = sync.OnceValue(func() map[string]role {
 			input output data body header value format syntax size length range index memory disk space device quota limit rate
 			time date context transaction query config configuration schema version protocol process thread resource
 			descriptor number string integer object array int float str bool bytes dict nil null none true false json xml tcp udp tls`,
-		namesNext: `of for to from by on at in via about named called name user username account customer tenant owner member
+		namesNext: `of for to from by on at in via about`,
+		isNamed: `named called name user username account customer tenant owner member
 			recipient sender mailbox address email host hostname domain lookup peer node machine file folder directory path key
 			field column table relation database bucket queue topic channel project repository branch image model module package
 			variable attribute role group team order item product document record id`,
