@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/telemetry"
 	"github.com/tandem-actors/tandem/telemetry/sampling"
 )
@@ -121,6 +122,31 @@ func TestTelemetry_hasAsManyNamesForTenThousandEntitiesAsForTen(t *testing.T) {
 				if !few[i][name] {
 					t.Errorf("no span %q has the key: %v", name, few[i])
 				}
+			}
+		}
+	})
+}
+
+func TestTelemetry_keepsTheNamesOfAllPoolsAndOfTheFirstActors(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		node, at := startNamed(c, cluster.Config{Name: "host"})
+		same := func(_ context.Context, n int) (int, error) { return n, nil }
+		for i := range 200 {
+			endpoints := []cluster.Endpoint{addItem.Serve(same)}
+			if i >= 190 {
+				endpoints = append(endpoints, cluster.Func[int, int](spread.BacklogEndpoint).Serve(same)) // As a pool has.
+			}
+			must.Get(addItem.Call(t.Context(), must.Get(node.Spawn(t.Context(), fmt.Sprint("shard-", i), endpoints...)), 1))
+		}
+		time.Sleep(time.Second) // The last spans end.
+		names := at.all(t)
+		for name, want := range map[string]bool{
+			"run shard-0/add": true, "run shard-180/add": false, "run shard-#/add": true, "run shard-199/add": true,
+			telemetry.MetricTasks + "{tandem.actor.kind=shard-39}": true,
+		} {
+			if _, got := names[name]; got != want {
+				t.Errorf("%s exists: %t, want %t", name, got, want)
 			}
 		}
 	})

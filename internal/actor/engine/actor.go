@@ -242,7 +242,10 @@ func (n *Node) Enter(a *Actor, endpoints []driver.Endpoint, above func(time.Dura
 		a.grace.Raise(e.Grace)
 	}
 	if a.series == nil {
-		a.series = n.Observer.Meter.SeriesOf(n.Observer.Tracer.ShortName(a.ID.Name))
+		a.series = n.Observer.Meter.SeriesOf(a.ID.Name)
+	}
+	if slices.ContainsFunc(endpoints, func(e driver.Endpoint) bool { return e.Name == spread.BacklogEndpoint }) { // It is a pool.
+		n.Observer.Tracer.Declare(a.ID.Name)
 	}
 
 	n.mu.Lock()

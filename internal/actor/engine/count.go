@@ -109,13 +109,13 @@ func (n *Node) read() (observe.Totals, observe.Gauges) {
 			return series
 		}
 		if kind, _, isEntity := actorname.Parse(actorname.Queue(actor.Name) + ":"); isEntity {
-			return n.Observer.Meter.SeriesOf(kind)
+			return n.Observer.Meter.SeriesBeside(kind)
 		}
-		return n.Observer.Meter.SeriesOf(actor.Name)
+		return n.Observer.Meter.SeriesBeside(actor.Name)
 	}
 	n.eachWait(func(actor *identity.ActorID, jobs int, _ time.Time) { held.Waiting[seriesOf(actor)] += jobs })
 	for _, topic := range n.Topics.work() {
-		held.Waiting[n.Observer.Meter.SeriesOf(topic.Name)] += int(topic.Work.Waiting)
+		held.Waiting[n.Observer.Meter.SeriesBeside(topic.Name)] += int(topic.Work.Waiting)
 	}
 	for _, s := range n.Links.allSides() {
 		sent, received, waiting := s.Traffic()

@@ -47,7 +47,8 @@ type meter struct {
 	last       Totals     // What has been added to totals so far.
 
 	mu     sync.Mutex         // Guards what follows.
-	series map[string]*Series // By kind of actor; at most maxKinds, and one for the others.
+	series map[string]*Series // Those of kinds, up to maxKinds beside them, and one for the others.
+	kinds  map[string]bool    // Kinds of actors; at most maxKinds.
 	errors map[string]bool    // Types of errors; at most maxErrors.
 }
 
@@ -65,7 +66,7 @@ var seconds = []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05,
 // calls take their fast path; see [Observer.Follows]. read is as for [New].
 func newMeter(provider metric.MeterProvider, read func() (Totals, Gauges)) (*meter, error) {
 	api := provider.Meter(telemetry.Instrumentation)
-	m := &meter{began: time.Now(), read: read, series: make(map[string]*Series), errors: make(map[string]bool)}
+	m := &meter{began: time.Now(), read: read, series: make(map[string]*Series), kinds: make(map[string]bool), errors: make(map[string]bool)}
 	var errs []error
 	isMeasured := false
 	duration := func(name, what string) metric.Float64Histogram {

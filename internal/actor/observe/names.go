@@ -14,22 +14,22 @@ import (
 
 const (
 	// Limit (cluster): Names of actors in the names of a node's spans: {}, and {maxNumbered} that differ only in numbers.
-	// Further actors are `_OTHER`, or have `#` for each number.
+	// Further actors are `_OTHER`, or have `#` for each number, but not kinds or the node's own pools.
 	maxNames    = 1024
-	maxNumbered = 16
+	maxNumbered = 128
+	maxDeclared = 4 * maxNames // It bounds the table even if a program makes pools without end.
 )
 
-// A nameTable keeps the names of actors few, for spans and labels. Nothing tells a name that a program has declared from
-// one that it has generated, so a name stays as it is until there are too many like it. The zero value is ready, and is
-// safe for concurrent use.
+// A nameTable keeps the names of actors few, for spans. Nothing tells a name that a program has declared from one that it
+// has generated, so the first ones stay as they are, for good. The zero value is ready, and is safe for concurrent use.
 type nameTable struct {
 	mu    sync.Mutex            // Guards the writes of state.
 	state atomic.Pointer[names] // Calls only read it, so it is replaced as a whole.
 }
 
 type names struct {
-	short    map[string]string // What stands for each known name.
-	families map[string]int    // How many names have had each result of withoutNumbers.
+	kept     map[string]bool
+	families map[string]int // How many of kept have each result of withoutNumbers.
 }
 
 // short returns what stands for the actor with that name.
@@ -42,45 +42,49 @@ func (t *nameTable) short(name string) string {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	old := cmp.Or(t.state.Load(), &names{map[string]string{}, map[string]int{}})
-	if short, ok := old.find(name); ok {
+	if short, ok := t.state.Load().find(name); ok {
 		return short
 	}
-	next := &names{maps.Clone(old.short), maps.Clone(old.families)}
-	family, hasID := withoutNumbers(name)
-	next.short[name] = name
-	next.families[family]++
-	if hasID || next.families[family] > maxNumbered {
-		next.families[family] = maxNumbered + 1
-		for member := range next.short {
-			if other, _ := withoutNumbers(member); other == family {
-				next.short[member] = family
-			}
-		}
-	}
-	t.state.Store(next)
-	return next.short[name]
+	t.add(name)
+	return name
 }
 
-// find returns what stands for name, unless name must be added first. n may be nil.
+// declare keeps name as it is, however many others there are.
+func (t *nameTable) declare(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n := t.state.Load(); n == nil || !n.kept[name] && len(n.kept) < maxDeclared {
+		t.add(name)
+	}
+}
+
+// add keeps a new name. t.mu is held.
+func (t *nameTable) add(name string) {
+	old := cmp.Or(t.state.Load(), &names{map[string]bool{}, map[string]int{}})
+	next := &names{maps.Clone(old.kept), maps.Clone(old.families)}
+	next.kept[name] = true
+	next.families[withoutNumbers(name)]++
+	t.state.Store(next)
+}
+
+// find returns what stands for name, unless there is room to add it. n may be nil.
 func (n *names) find(name string) (short string, ok bool) {
 	if n == nil {
 		return "", false
 	}
-	if short, ok = n.short[name]; ok {
-		return short, true
+	if n.kept[name] {
+		return name, true
 	}
-	if family, _ := withoutNumbers(name); n.families[family] > maxNumbered {
+	if family := withoutNumbers(name); n.families[family] >= maxNumbered {
 		return family, true
 	}
-	return telemetry.Other, len(n.short) >= maxNames
+	return telemetry.Other, len(n.kept) >= maxNames
 }
 
-// withoutNumbers replaces each number and hex id in name by "#". hasID reports an id that is so long that nobody
-// types it into a declaration.
-func withoutNumbers(name string) (family string, hasID bool) {
+// withoutNumbers replaces each number and hex id in name by "#".
+func withoutNumbers(name string) string {
 	const hex = "0123456789abcdefABCDEF"
-	const minHex, minID = 8, 16
+	const minHex = 8
 	var b []byte
 	for name != "" {
 		// The hyphens of a UUID belong to it.
@@ -96,9 +100,8 @@ func withoutNumbers(name string) (family string, hasID bool) {
 			continue
 		}
 		b, name = append(b, '#'), name[n:]
-		hasID = hasID || n >= minID
 	}
-	return string(b), hasID
+	return string(b)
 }
 
 const uuidLength = 36

@@ -5,40 +5,53 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-func TestNameTable_keepsDeclaredNames(t *testing.T) {
+func TestNameTable_keepsTheFirstNamesAndBoundsTheRest(t *testing.T) {
 	t.Parallel()
 	var names nameTable
-	for name, want := range map[string]string{
-		"images": "images", "gpu-2": "gpu-2", "model-20240229": "model-20240229", "kind:cart": "kind:cart",
-		"entity:cart:ann": "entity:cart", "entity:cart:": "entity:cart",
-		"job-01a282e3-bd79-7b98-bcf9-ad2efe003c82": "job-#", "9f2c41d07ab39f2c.reader": "#.reader",
-	} {
-		if first, again := names.short(name), names.short(name); first != want || again != want {
-			t.Errorf("%q becomes %q and %q, want %q", name, first, again, want)
+	check := func(name, want string) {
+		t.Helper()
+		if got := names.short(name); got != want {
+			t.Fatalf("%q becomes %q, want %q", name, got, want)
 		}
+	}
+	for i := range maxNames {
+		for family, name := range map[string]string{"shard-#": fmt.Sprint("shard-", i), "job-#": "job-" + identity.New().String()} {
+			if i < maxNumbered {
+				family = name
+			}
+			check(name, family)
+		}
+	}
+	check("images", "images")
+	for i := range maxNames {
+		names.short(strings.Map(func(digit rune) rune { return digit - '0' + 'q' }, fmt.Sprint(i)))
+	}
+	check("late", telemetry.Other)
+	check("entity:cart:ann", "entity:cart")
+	names.declare("late")
+	names.declare("shard-999")
+	for _, name := range []string{"shard-0", "images", "late", "shard-999"} {
+		check(name, name)
 	}
 }
 
-func TestNameTable_boundsGeneratedNames(t *testing.T) {
+func TestSeriesBeside_takesNoSeriesFromAnActor(t *testing.T) {
 	t.Parallel()
-	var names nameTable
-	for i := range 2 * maxNames {
-		name := fmt.Sprint("session-", i)
-		if got := names.short(name); (got == name) != (i < maxNumbered) || got != name && got != "session-#" {
-			t.Fatalf("%q becomes %q", name, got)
+	m := &meter{series: make(map[string]*Series), kinds: make(map[string]bool)}
+	for i := range 2 * maxKinds {
+		m.SeriesBeside(fmt.Sprint("topic:", i))
+	}
+	for i := range 2 * maxKinds {
+		name := fmt.Sprint("shard-", i)
+		if s := m.SeriesOf(name); (s == m.series[name]) != (i < maxKinds) || s != m.SeriesBeside(name) {
+			t.Errorf("%s has the series %v", name, s.attrs)
 		}
 	}
-	if first, other := names.short("session-0"), names.short("images"); first != "session-#" || other != "images" {
-		t.Errorf("the first session is %q, and a later pool %q", first, other)
-	}
-	last := ""
-	for i := range maxNames {
-		last = names.short(strings.Map(func(digit rune) rune { return digit - '0' + 'q' }, fmt.Sprint(i)))
-	}
-	if n := len(names.state.Load().short); last != telemetry.Other || n != maxNames || names.short("images") != "images" {
-		t.Errorf("with %d names, a new one becomes %q, and a known one %q", n, last, names.short("images"))
+	if len(m.series) != 2*maxKinds+1 {
+		t.Errorf("there are %d series", len(m.series))
 	}
 }

@@ -67,19 +67,31 @@ func (m *meter) collectJobs() {
 
 // SeriesOf returns the series of a kind of actor. Once there are maxKinds, new kinds share the series "_OTHER". A nil
 // meter returns nil.
-func (m *meter) SeriesOf(kind string) *Series {
+func (m *meter) SeriesOf(kind string) *Series { return m.seriesOf(kind, true) }
+
+// SeriesBeside is SeriesOf for what is no actor of this node, such as a topic. These have room of their own, so that they
+// take no series from an actor.
+func (m *meter) SeriesBeside(name string) *Series { return m.seriesOf(name, false) }
+
+func (m *meter) seriesOf(name string, isActor bool) *Series {
 	if m == nil {
 		return nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.series[kind] == nil && len(m.series) >= maxKinds {
-		kind = telemetry.Other
+	hasRoom := m.series[name] != nil || len(m.series)-len(m.kinds) < maxKinds
+	if isActor {
+		hasRoom = m.kinds[name] || len(m.kinds) < maxKinds
 	}
-	if m.series[kind] == nil {
-		m.series[kind] = newSeries(telemetry.KeyActorKind.String(kind))
+	if !hasRoom {
+		name = telemetry.Other
+	} else if isActor {
+		m.kinds[name] = true
 	}
-	return m.series[kind]
+	if m.series[name] == nil {
+		m.series[name] = newSeries(telemetry.KeyActorKind.String(name))
+	}
+	return m.series[name]
 }
 
 // of returns the attributes for work that ended with outcome and err. It builds each combination once. m limits the

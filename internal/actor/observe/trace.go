@@ -111,7 +111,7 @@ func (t *Trail) endOpen(outcome string, err error, at time.Time) {
 		}
 	}
 	if open, ok := t.span.(trace.Span); ok && t.peerLacksEndpoint(err) { // Its name may be any text of a client.
-		open.SetName(telemetry.OpenSpan(t.On.Tracer.ShortName(t.About.Peer.Name), telemetry.Other))
+		open.SetName(telemetry.OpenSpan(t.On.Tracer.names.short(t.About.Peer.Name), telemetry.Other))
 	}
 	t.span.End(trace.WithTimestamp(at))
 }

@@ -38,5 +38,5 @@ func (t *Tracer) Start(ctx context.Context, what, actor, endpoint string, option
 	return ctx, span
 }
 
-// ShortName returns what stands for the actor with that name in the names of spans, and in labels.
-func (t *Tracer) ShortName(actor string) string { return t.names.short(actor) }
+// Declare says that the name of actor is not generated, so that the names of its spans always have it.
+func (t *Tracer) Declare(actor string) { t.names.declare(actor) }
