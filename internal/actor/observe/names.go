@@ -37,6 +37,11 @@ func (t *nameTable) short(name string) string {
 	if actorname.IsEntity(name) {
 		return actorname.Queue(name)
 	}
+	return t.bounded(name)
+}
+
+// bounded returns name, unless there are too many.
+func (t *nameTable) bounded(name string) string {
 	if short, ok := t.state.Load().find(name); ok {
 		return short
 	}

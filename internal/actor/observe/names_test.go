@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -36,6 +38,20 @@ func TestNameTable_keepsTheFirstNamesAndBoundsTheRest(t *testing.T) {
 	names.declare("shard-999")
 	for _, name := range []string{"shard-0", "images", "late", "shard-999"} {
 		check(name, name)
+	}
+}
+
+func TestTracer_boundsTheEndpointsThatClientsQueue(t *testing.T) {
+	t.Parallel()
+	tracer, names := NewTracer(sdktrace.NewTracerProvider()), make(map[string]bool)
+	for i := range 2 * maxNumbered {
+		for _, what := range []string{telemetry.SpanAttempt, telemetry.SpanWait} {
+			_, span := tracer.Start(t.Context(), what, "clerk", fmt.Sprint("guess-", i))
+			names[span.(sdktrace.ReadOnlySpan).Name()] = true
+		}
+	}
+	if len(names) != 2*(maxNumbered+1) || !names["attempt clerk/guess-#"] {
+		t.Errorf("there are %d names", len(names))
 	}
 }
 

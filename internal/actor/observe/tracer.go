@@ -14,6 +14,8 @@ import (
 type Tracer struct {
 	tracer trace.Tracer
 	names  nameTable
+	// unchecked has the endpoints of attempts and waits. These may end before anyone knows whether the endpoint exists.
+	unchecked nameTable
 }
 
 // NewTracer returns a Tracer whose spans come from provider.
@@ -27,6 +29,9 @@ func (t *Tracer) Start(ctx context.Context, what, actor, endpoint string, option
 	short, space := t.names.short(actor), " "
 	if what == "" {
 		space = ""
+	}
+	if what == telemetry.SpanAttempt || what == telemetry.SpanWait {
+		endpoint = t.unchecked.bounded(endpoint)
 	}
 	ctx, span := t.tracer.Start(ctx, what+space+short+"/"+endpoint, options...)
 	if short != actor && span.IsRecording() {
