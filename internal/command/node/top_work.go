@@ -60,7 +60,8 @@ func workRow(p *httpapi.NamedPool) []string {
 		}
 		return strconv.FormatInt(*n, 10)
 	}
-	name, running, mean := shownName(p.Name), strconv.Itoa(p.Running), unknown
+	name := shownName(p.Name)
+	running, mean := strconv.Itoa(p.Running), unknown
 	if p.Type == httpapi.TypeEntity {
 		name = squeeze(actorname.HostedQueue(p.Name))
 	}

@@ -59,7 +59,8 @@ func (s *poolReport) addPresence(h *poolHost, hasAnswered bool, actors *work.Act
 	isComplete := actors != nil && !actors.IsPartial // A name without counts has had no job.
 	for name := range h.registered {
 		p, isPool := s.presence[name], slices.Contains(h.names, name)
-		if isPool && hasAnswered || isComplete || hasCounts[name] {
+		isCountedPool := isPool && hasAnswered
+		if isCountedPool || isComplete || hasCounts[name] {
 			p.counted++
 		} else {
 			p.uncounted++
@@ -77,16 +78,10 @@ func (s *poolReport) loads() []journal.PoolLoad { return slices.Concat(s.pools, 
 func (p *NamedPool) addOthers(others []journal.PoolLoad, on presence) {
 	isSilentPool := p.Partial
 	isGo := on.isGo || slices.ContainsFunc(others, func(o journal.PoolLoad) bool { return len(o.Work.Ends) > 0 })
-	switch {
-	case len(p.Nodes) > 0 || isSilentPool:
+	if len(p.Nodes) > 0 || isSilentPool {
 		p.Type = TypePool
-	case !isGo:
-	case actorname.HostedQueue(p.Name) != "":
-		p.Type = TypeEntity
-	case strings.HasPrefix(p.Name, work.TopicPrefix):
-		p.Type = TypeTopic
-	default:
-		p.Type = TypeActor
+	} else if isGo {
+		p.Type = goType(p.Name)
 	}
 	p.Partial = p.Partial || on.uncounted > 0
 	p.Uncounted = p.Partial && on.counted == 0 && len(p.Nodes) == 0
@@ -109,6 +104,17 @@ func (p *NamedPool) addOthers(others []journal.PoolLoad, on presence) {
 	default:
 		p.Running = max(p.Running, running)
 	}
+}
+
+// goType returns the type of a name that no pool has.
+func goType(name string) string {
+	switch {
+	case actorname.HostedQueue(name) != "":
+		return TypeEntity
+	case strings.HasPrefix(name, work.TopicPrefix):
+		return TypeTopic
+	}
+	return TypeActor
 }
 
 // countID returns the id of the count that the ended jobs of p belong to.

@@ -37,7 +37,8 @@ func TestPoolWatch_showsGoWorkAndNoFigureThatIsUnknown(t *testing.T) {
 			return work.Actor{Name: name, Work: work.Pool{CountID: identity.New(), Ends: []work.Ends{{Endpoint: "f", Counts: c}}}}
 		}
 		busy, topic := ended("busy", work.Counts{Ended: 5, Failed: 2, Timed: 4, TookUS: 2e6}), ended("topic:news", work.Counts{Ended: 9})
-		busy.Running, busy.Work.Waiting, busy.Work.Waits = 1, 39, []work.Wait{{Age: 3 * time.Second}}
+		busy.Running, busy.Work.Waiting = 1, 39
+		busy.Work.Waits = []work.Wait{{Age: 3 * time.Second}}
 		topic.Work.Waiting = 7
 		f.change(func() {
 			f.reports = map[string]*work.Actors{

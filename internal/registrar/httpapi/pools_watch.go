@@ -223,7 +223,8 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 			h.names = append(h.names, pools[i][j].Actor.Name)
 		}
 		report.pools = append(report.pools, pools[i]...)
-		h.others, h.hasEverAnswered, h.countsActors = report.addActors(nodes[i].Node, actors[i]), true, actors[i] != nil
+		h.others = report.addActors(nodes[i].Node, actors[i])
+		h.hasEverAnswered, h.countsActors = true, actors[i] != nil
 		report.addPresence(h, true, actors[i])
 		delete(unheard, nodes[i].Node.UUID)
 	}

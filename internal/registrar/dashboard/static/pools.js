@@ -66,7 +66,7 @@ export const poolLink = (pool, f) => link('pools', { name: pool, function: f }, 
 // poolTable lists pools. plot returns the content of a further column, if it is given.
 export function poolTable(pools, plot) {
   const columns = {
-    command: 'Name', bar: 'Busy workers', running: 'Running', waiting: 'Waiting', took: 'Longest wait',
+    command: 'Name', bar: pools.some(isGo) ? 'Type or busy workers' : 'Busy workers', running: 'Running', waiting: 'Waiting', took: 'Longest wait',
     ...(plot && { ended: 'Ended in 1 h', failed: 'Failed in 1 h', spark: 'Waiting, last hour' }),
   };
   const figure = (n, what) => [known(n), el('span', { className: 'narrow' }, ` ${what}`)];
