@@ -84,7 +84,7 @@ func (n *Node) BeginRequest(ctx context.Context, name string, uuid identity.UUID
 }
 
 // Names returns the names of the actors that are up, sorted, as a registrar of the cluster lists them. It is
-// for people who have misspelled one: it fails if there are more than fit into one message, and in a cluster
+// for people who have misspelled one: it fails if the list is too large for an answer, and in a cluster
 // in memory.
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.

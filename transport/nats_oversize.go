@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -21,6 +22,7 @@ import (
 //     that for an answer that has broken off.
 //  3. Release 0.6 drops the pieces of such a request. So the requester first sends a piece of a tiny one, whose reply
 //     subject has objectionMark. Only that release confirms it, and the request then fails before its last piece.
+//     A newer subscriber may confirm all pieces sooner. So a late objection makes the next requests fail.
 const (
 	notKept       = InboxPrefix + "unkept"
 	objectionMark = "~old"
@@ -29,29 +31,35 @@ const (
 	warnPause = time.Minute
 )
 
-// sendOversized sends all of a request that exceeds max_payload but the last piece; see [NATS.sendPieces].
-func (n *NATS) sendOversized(ctx context.Context, p *requestPath, subject, mark string, data []byte) (last []byte, err error) {
+// sendOversized sends all of a request that exceeds max_payload but the last piece; see [NATS.sendPieces]. Without an
+// error, it listens for objections until stop is called.
+func (n *NATS) sendOversized(ctx context.Context, p *requestPath, subject, mark string, data []byte) (last []byte, stop func(), err error) {
 	if len(data) > oversize.MaxRequest {
-		return nil, fmt.Errorf("%w: send less at once", &fault.TooLarge{Size: len(data), Limit: max(oversize.MaxRequest, n.MaxPayload())})
+		return nil, nil, fmt.Errorf("%w: send less at once", &fault.TooLarge{Size: len(data), Limit: max(oversize.MaxRequest, n.MaxPayload())})
+	}
+	objection := fmt.Errorf("%w: a process of release 0.6 takes no more; update it, or raise max_payload of the NATS server",
+		&fault.TooLarge{Size: len(data), Limit: n.MaxPayload()})
+	if at := p.objectedAt.Load(); at != nil && time.Since(*at) < oldLasts {
+		return nil, nil, objection
 	}
 	r, err := n.requestTable()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	ctx, object := context.WithCancelCause(ctx)
 	defer object(nil)
 	reply := r.addListener(objectionMark+mark, func() {
-		object(fmt.Errorf("%w: a process of release 0.6 takes no more; update it, or raise max_payload of the NATS server",
-			&fault.TooLarge{Size: len(data), Limit: n.MaxPayload()}))
+		p.objectedAt.Store(new(time.Now()))
+		object(objection)
 	})
-	defer r.drop(reply)
-	if err := n.putRequest(ctx, subject, reply, span{rand.Uint64(), 0, 1, 2}.encode([]byte{0})); err != nil {
-		return nil, err
+	if err = n.putRequest(ctx, subject, reply, span{rand.Uint64(), 0, 1, 2}.encode([]byte{0})); err == nil {
+		last, err = n.sendPieces(ctx, p, subject, mark, data)
 	}
-	if last, err = n.sendPieces(ctx, p, subject, mark, data); err != nil {
-		return nil, err
+	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		r.drop(reply)
+		return nil, nil, err
 	}
-	return last, context.Cause(ctx)
+	return last, func() { r.drop(reply) }, nil
 }
 
 // refusalOf returns the error if m says that the answer was too large to be sent, and otherwise nil.

@@ -135,6 +135,52 @@ func TestRequest_thatRelease06WouldDropFailsAtOnce(t *testing.T) {
 	}
 }
 
+func TestRequest_heedsRelease06BesideAFasterSubscriber(t *testing.T) {
+	t.Parallel()
+	url := external.Start(t, narrow, nil).ClientURL()
+	follower := dialUntilEnd(t, url, 0) // It confirms the pieces, and leaves the answer to the leader.
+	if _, err := follower.Subscribe("queue", "", func(_, _ string, _ []byte) {}); err != nil {
+		t.Fatal(err)
+	}
+	bustest.Flush(t, follower)
+	old, err := nats.Connect(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer old.Close()
+	var probe string
+	old.Subscribe("queue", func(m *nats.Msg) {
+		const toAt, sizeAt = 13, 17 // Of a piece.
+		if strings.Contains(m.Reply, "~old") {
+			probe = m.Reply
+		} else if bytes.Equal(m.Data[toAt:toAt+4], m.Data[sizeAt:sizeAt+4]) { // It objects only after the last piece.
+			old.PublishRequest(probe, "_INBOX.pieces", nil)
+		}
+	})
+	old.Flush()
+	client := dialUntilEnd(t, url, 0)
+	testkit.Eventually(t, "a repeat fails for its size", func() bool {
+		ctx, stop := context.WithTimeout(t.Context(), time.Second/2)
+		defer stop()
+		_, err := client.Request(ctx, "queue", make([]byte, 100_000))
+		return oversize.IsUnsent(err)
+	})
+}
+
+func TestRequest_fetchesAnswersOnlyFromInboxes(t *testing.T) {
+	t.Parallel()
+	bus := dialUntilEnd(t, external.Start(t, narrow, nil).ClientURL(), 0)
+	announcement := []byte{0: 0xff, 20: 5} // Of an answer with 5 bytes.
+	if _, err := bus.Subscribe("ask", "", func(_, reply string, _ []byte) { _ = bus.Publish(reply, "other~kept", announcement) }); err != nil {
+		t.Fatal(err)
+	}
+	for _, ctx := range bothContexts(t) {
+		if got, err := bus.Request(ctx, "ask", nil); err != nil || !bytes.Equal(got, announcement) {
+			t.Errorf("Request() = %v, %v; want the answer as it is", got, err)
+		}
+	}
+}
+
 func TestServe_answersMoreThanMaxPayloadIfTheClientTakesIt(t *testing.T) {
 	t.Parallel()
 	url := external.Start(t, narrow, nil).ClientURL()

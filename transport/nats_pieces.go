@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -34,7 +35,7 @@ const (
 	pieceMark   = "~piece"
 	takesPieces = InboxPrefix + "pieces"
 
-	// oldLasts is how long after its last answer a subscriber of release 0.4 is thought to be there.
+	// oldLasts is how long after its last answer a subscriber of an earlier release is thought to be there.
 	oldLasts = time.Minute
 
 	// maxPaths is how many subjects a bus remembers. Beyond that, it starts anew.
@@ -84,6 +85,8 @@ func parseSpan(b []byte, limit int) (s span, data []byte, ok bool) {
 type requestPath struct {
 	out, in  lag.Window
 	markedAt time.Time // Of their last answer by rule 2. The lock of the bus guards it.
+
+	objectedAt atomic.Pointer[time.Time] // When one of release 0.6 last refused a request above max_payload.
 }
 
 func (n *NATS) pathTo(subject string) *requestPath {
@@ -124,7 +127,10 @@ func (n *NATS) requestInPieces(ctx context.Context, subject string, data []byte)
 	switch {
 	case len(data) > n.MaxPayload():
 		mark = pieceMark + mark
-		data, err = n.sendOversized(ctx, p, subject, mark, data)
+		var stop func()
+		if data, stop, err = n.sendOversized(ctx, p, subject, mark, data); err == nil {
+			defer stop()
+		}
 	case len(data) > p.out.Whole() && n.maySplit(p):
 		mark = pieceMark + mark
 		data, err = n.sendPieces(ctx, p, subject, mark, data)
