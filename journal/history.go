@@ -79,7 +79,11 @@ func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string)
 	switch {
 	case r.Receipt && givesReceipts && reply != "":
 		giver.GiveReceipt(node, r, func(receipt Receipt) {
-			_ = c.cfg.Bus.Publish(reply, "", must.Get(encoder.Marshal(wireReceipt{receipt, spansOf(receipt.Cancels)})))
+			// A receipt needs all cancels. If they do not fit, the node repeats its report until DeliverCancels has sent them.
+			data := must.Get(encoder.Marshal(wireReceipt{receipt, spansOf(receipt.Cancels)}))
+			if len(data) <= oversize.Room(reply, c.cfg.Bus.MaxPayload()) {
+				_ = c.cfg.Bus.Publish(reply, "", data)
+			}
 		})
 	case r.Claim != nil:
 		h.Vote(*r.Claim, func(v Vote) { _ = c.cfg.Bus.Publish(c.subjects.votes(node.UUID), "", must.Get(encoder.Marshal(v))) })

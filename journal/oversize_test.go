@@ -61,6 +61,32 @@ func TestKeepCancels_fitsLongReasonsIntoMessages(t *testing.T) {
 	}
 }
 
+// An oldNodeBus is a narrowBus to a node of release 0.6, which counts the cancels that it gets.
+type oldNodeBus struct {
+	narrowBus
+	cancels int
+}
+
+func (b *oldNodeBus) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
+	if len(data) > b.MaxPayload() {
+		return nil, &fault.TooLarge{Size: len(data), Limit: b.MaxPayload()}
+	}
+	var q question
+	err := decoder.Unmarshal(data, &q)
+	b.cancels += len(q.Cancels)
+	return must.Get(encoder.Marshal(&batch{Version: wireVersion, Node: fuzzNode, TakesCancels: true})), err
+}
+
+func TestDeliverCancels_fitsLongReasonsIntoMessages(t *testing.T) {
+	t.Parallel()
+	bus := new(oldNodeBus)
+	c := &Collector{cfg: CollectorConfig{Bus: bus}, subjects: newSubjects("")}
+	cancels := slices.Repeat([]KeptCancel{{Reason: strings.Repeat("x", maxText)}}, MaxCancels)
+	if isTaken, err := c.DeliverCancels(t.Context(), fuzzNode.UUID, cancels); !isTaken || bus.cancels != MaxCancels {
+		t.Errorf("the node has %d of %d cancels: %v", bus.cancels, MaxCancels, err)
+	}
+}
+
 func TestAnswer_isShortenedOnlyForRegistrarsThatTakeNoPieces(t *testing.T) {
 	t.Parallel()
 	n, bus := NewNode(fuzzNode), new(narrowBus)

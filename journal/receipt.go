@@ -240,7 +240,15 @@ func (n *Node) takeCancels(cancels []KeptCancel) bool {
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) (isTaken bool, err error) {
-	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Cancels: cancels, CancelSpans: spansOf(cancels)})))
+	data := must.Get(encoder.Marshal(question{Cancels: cancels, CancelSpans: spansOf(cancels)}))
+	// Nodes of release 0.6 take no request above max_payload, and get no receipt until they have these cancels.
+	if half := len(cancels) / 2; half > 0 && len(data) > c.cfg.Bus.MaxPayload() {
+		if _, err := c.DeliverCancels(ctx, node, cancels[:half]); err != nil {
+			return false, err
+		}
+		return c.DeliverCancels(ctx, node, cancels[half:])
+	}
+	b, err := c.ask(ctx, node, data)
 	if err != nil {
 		return false, fmt.Errorf("give node %v its cancels: %w", node, err)
 	}
