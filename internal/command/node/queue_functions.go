@@ -11,7 +11,7 @@ import (
 )
 
 var errNoFunctions = errors.New("the servers do not count the queued runs of each function: " +
-	"upgrade all servers and gateways, or raise the max_payload of your own brokers; without --functions, the counts are for each pool")
+	"upgrade all servers and gateways; without --functions, the counts are for each pool")
 
 // A functionQueueList is a queueList that is printed by function.
 type functionQueueList queueList

@@ -16,15 +16,9 @@ import (
 // This file adds the functions to a status. The stored notes of the names tell which functions are idle, so every
 // dispatcher lists them, and the path of a run keeps no figure for it.
 
-const (
-	// Limit (cluster): Functions whose queued runs are counted apart: {}, or fewer with a small `max_payload`. The pools
-	// with the most functions count their rest as `_OTHER`.
-	maxFunctions = 1000
-	// functionBytes is the most that a function adds to an answer, apart from its name.
-	functionBytes = 64
-	// spareBytes is kept free for the rest of the answer, and for what the bus adds.
-	spareBytes = 256
-)
+// Limit (cluster): Functions whose queued runs are counted apart: {}. The pools with the most functions count their rest
+// as `_OTHER`.
+const maxFunctions = 1000
 
 // A functionCount counts the runs of one function.
 type functionCount struct {
@@ -39,8 +33,8 @@ type functionList struct {
 	unfit  *order.Count    // The runs of those whose names make no labels. Nil if there are none.
 }
 
-// addFunctions divides the runs of each queue of status by function. It must come last, because it takes the room that
-// the answer has left. All names may have equally many rows, so typos for one name cannot displace the functions of others.
+// addFunctions divides the runs of each queue of status by function. All names may have equally many rows, so
+// typos for one name cannot displace the functions of others.
 func (s *queueState) addFunctions(status *queue.Status, counts map[string]order.Counts) {
 	lists := make([]functionList, len(status.Queues))
 	known := s.pools.knownFunctions()
@@ -48,15 +42,10 @@ func (s *queueState) addFunctions(status *queue.Status, counts map[string]order.
 		name := status.Queues[i].Actor
 		lists[i] = listFunctions(counts[name], known[name])
 	}
-	room := s.cfg.Bus.MaxPayload() - spareBytes - len(queue.Marshal(queue.Answer{Status: status}))
 	each := sort.Search(maxFunctions, func(limit int) bool {
 		// The limit is the highest possible if one more is too many. maxFunctions never denies a name its only row.
-		rows, bytes := measure(lists, limit+1)
-		return bytes > room || limit > 0 && rows > maxFunctions
+		return limit > 0 && countRows(lists, limit+1) > maxFunctions
 	})
-	if each == 0 {
-		return
-	}
 	status.CountsFunctions = true
 	for i := range lists {
 		status.Queues[i].Functions = lists[i].rows(each)
@@ -127,20 +116,16 @@ func (l *functionList) named(limit int) (named []functionCount, hasRest bool) {
 	return l.ranked[:min(len(l.ranked), limit-1)], true
 }
 
-// measure returns how many rows lists have if each may have limit, and how many bytes these take at most.
-func measure(lists []functionList, limit int) (rows, bytes int) {
+// countRows returns how many rows lists have if each may have limit.
+func countRows(lists []functionList, limit int) (rows int) {
 	for i := range lists {
 		named, hasRest := lists[i].named(limit)
 		rows += len(named)
-		for _, f := range named {
-			bytes += len(f.name)
-		}
 		if hasRest {
 			rows++
-			bytes += len(queue.OtherFunctions)
 		}
 	}
-	return rows, bytes + rows*functionBytes
+	return rows
 }
 
 // rows returns at most limit rows, by name. The rest comes last.

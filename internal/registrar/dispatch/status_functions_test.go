@@ -198,18 +198,17 @@ func TestFunctions_areBoundedDespiteTypos(t *testing.T) {
 		w.add(at("line\nbreak"), checked)
 		w.add(at(strings.Repeat("long", 100)), checked)
 		w.addEach(typos, func(i int) []option { return []option{at(fmt.Sprint("a-typo-", i))} })
-		for _, maxPayload := range []int{1 << 20, 8 << 10} {
+		for _, maxPayload := range []int{1 << 20, 400} {
 			w.cfg.Bus = smallBus{w.cfg.Bus, maxPayload}
 			s := w.status()
 			farm, waiting := s.Queues[1].Functions, 0
 			for _, f := range farm {
 				waiting += f.Waiting
 			}
-			rest, size := farm[len(farm)-1], len(queue.Marshal(s))
-			if len(farm) >= maxFunctions || size > maxPayload || waiting != typos+2 {
-				w.Errorf("%d rows in %d of %d bytes count %d runs, want %d", len(farm), size, maxPayload, waiting, typos+2)
+			if len(farm) >= maxFunctions || len(farm) < maxFunctions/2 || waiting != typos+2 {
+				w.Fatalf("with a max_payload of %d, %d rows count %d runs, want %d", maxPayload, len(farm), waiting, typos+2)
 			}
-			if rest.Function != queue.OtherFunctions || rest.OldestReady.IsZero() {
+			if rest := farm[len(farm)-1]; rest.Function != queue.OtherFunctions || rest.OldestReady.IsZero() {
 				w.Errorf("the last row is %+v, want the rest with its age", rest)
 			}
 			w.counts("farm", queue.FunctionQueue{Function: "unused"})
@@ -219,10 +218,6 @@ func TestFunctions_areBoundedDespiteTypos(t *testing.T) {
 			if f, isKnown := s.Function("farm", "line\nbreak"); isKnown {
 				w.Errorf("a function without a row has the figures %+v", f)
 			}
-		}
-		w.cfg.Bus = smallBus{w.cfg.Bus, 400}
-		if f, isKnown := w.status().Function("farm", "job"); isKnown {
-			w.Errorf("an answer without room for functions has the figures %+v", f)
 		}
 	})
 }
