@@ -173,6 +173,7 @@ func TestLongLeastPayload_carriesMuchData(t *testing.T) {
 	for _, path := range []string{"/v1/actors", "/v1/runs?limit=1000", "/v1/queues", "/v1/pools", "/v1/contexts", "/metrics"} {
 		c.get(path)
 	}
+	c.succeed("exec", "mail", "--queue", "-d") // The retried letters may all have expired.
 	c.expect(`cancel`, "cancel", "--by", "ann")
 	backup := filepath.Join(c.dir, "backup")
 	c.succeed("backup", backup, "--registrar", c.http)
