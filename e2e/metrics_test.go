@@ -81,3 +81,20 @@ func TestNode_isMeasured(t *testing.T) {
 		t.Errorf("%v has not 17 buckets", f)
 	}
 }
+
+// Each command that runs a registrar beside its nodes has to give it the exporter.
+func TestSupervised_isMeasured(t *testing.T) {
+	t.Parallel()
+	sink, err := otlpsink.Start()
+	succeed(t, err)
+	t.Cleanup(func() { _ = sink.Close() })
+	_, _, stdout := startSupervised(t, sink.EnvOfAll(), `exec "$@"`, `{"pools":{}}`)
+	gatewayIn(t, stdout)
+	for _, name := range []string{"tandem.queue.dispatcher", "tandem.nats.disconnected"} {
+		if _, err := sink.WaitForSeries(soon(t), func(all []otlpsink.Series) bool {
+			return slices.ContainsFunc(all, func(s otlpsink.Series) bool { return s.Name == name })
+		}); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

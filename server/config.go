@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"go.opentelemetry.io/otel/metric"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/node/program"
@@ -61,11 +63,15 @@ type Config struct {
 
 	// Node has the Owner, Kinds, Logger and so on of the server's node. Its Name names the server, whose node is called
 	// NAME-server. If empty, it is the name of the last start, else that of the host, with the port of Listen if that is set.
-	// If OpenTimeout is zero, calls wait for an endpoint to start as long as those of a gateway. Its MeterProvider also gets
-	// the metrics of the queue and the registrar.
+	// If OpenTimeout is zero, calls wait for an endpoint to start as long as those of a gateway.
 	//
 	// [Start] refuses Join, Token, Keys, Credentials, Peer, Bus, Control, StateDir and another Realm than the default.
 	Node cluster.Config
+
+	// RegistrarMeterProvider gets the metrics of the queue and the registrar, which /metrics at Listen also serves. Set it
+	// to a provider of your own unless Prometheus reads that page, since sums would count them twice. If nil, they go to
+	// the collector that [Main] has set up, if any.
+	RegistrarMeterProvider metric.MeterProvider
 
 	dashboardURL, traceURL string
 	queueFor               []string

@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"go.opentelemetry.io/otel/metric/noop"
+
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -31,6 +33,10 @@ func TestMain(m *testing.M) {
 		server.Main(server.FromEnv(), setup)
 	case "measured":
 		server.Main(server.FromEnv(), setupWithMetrics)
+	case "metered":
+		cfg := server.FromEnv()
+		cfg.Node.MeterProvider = noop.NewMeterProvider()
+		server.Main(cfg, setupWithMetrics)
 	case "shop":
 		shopMain()
 	case "service":

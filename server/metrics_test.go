@@ -33,6 +33,9 @@ import (
 // setupWithMetrics has metrics in both libraries, of which some clash or fail, and does one run.
 func setupWithMetrics(ctx context.Context, node *cluster.Node) error {
 	service.Metrics(ctx, prometheus.DefaultGatherer)
+	if _, isSDK := otel.GetMeterProvider().(*sdkmetric.MeterProvider); !isSDK {
+		return errors.New("the global provider is not that of the SDK")
+	}
 	promauto.NewCounter(prometheus.CounterOpts{Name: "shop_orders_total"}).Inc()
 	promauto.NewSummary(prometheus.SummaryOpts{Name: "shop_basket"}).Observe(1)
 	promauto.NewCounter(prometheus.CounterOpts{Name: "tandem_nats_disconnected"}).Inc()
@@ -157,13 +160,20 @@ func TestMain_aCollectorGetsAllThatCanBeScraped(t *testing.T) {
 	})
 }
 
-func TestStart_givesAllMetricsToTheProviderOfTheProgram(t *testing.T) {
+func TestMain_refusesARegistryBesideAProviderOfTheProgram(t *testing.T) {
 	t.Parallel()
-	reader := sdkmetric.NewManualReader()
-	provider := sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))
-	s := start(t, server.Config{Dir: t.TempDir(), Listen: anyPort, Node: cluster.Config{MeterProvider: provider}})
+	p := startMain(t, "metered")
+	p.exits(1)
+	p.await("error: .*service.Metrics has no effect with a MeterProvider of your own")
+}
+
+func TestStart_givesTheMetricsOfTheRegistrarOnlyToTheProviderForThem(t *testing.T) {
+	t.Parallel()
+	node, registrar := sdkmetric.NewManualReader(), sdkmetric.NewManualReader()
+	s := start(t, server.Config{Dir: t.TempDir(), Listen: anyPort, RegistrarMeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(registrar))})
+	start(t, server.Config{Dir: t.TempDir(), Listen: anyPort, Node: cluster.Config{MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(node))}})
 	queueGreeting(t, s.Node().Named("greeter"))
-	names := func() (names []string) {
+	names := func(reader sdkmetric.Reader) (names []string) {
 		var all metricdata.ResourceMetrics
 		noError(t, reader.Collect(t.Context(), &all))
 		for _, scope := range all.ScopeMetrics {
@@ -173,16 +183,19 @@ func TestStart_givesAllMetricsToTheProviderOfTheProgram(t *testing.T) {
 		}
 		return names
 	}
-	for _, name := range []string{"tandem.queue.runs.waiting", "tandem.runs.ended", "tandem.store.commit.duration", "tandem.task.duration"} {
+	for _, name := range []string{"tandem.queue.runs.waiting", "tandem.runs.ended", "tandem.store.commit.duration"} {
 		testkit.Retry(t, func() error {
-			if got := names(); !slices.Contains(got, name) {
+			if got := names(registrar); !slices.Contains(got, name) {
 				return fmt.Errorf("%s is not among %q", name, got)
 			}
 			return nil
 		})
 	}
+	if got := names(node); len(got) == 0 || slices.Contains(got, "tandem.registrar.ready") {
+		t.Errorf("the provider of a node gets %q", got)
+	}
 	noError(t, s.Close())
-	if slices.Contains(names(), "tandem.registrar.ready") {
+	if slices.Contains(names(registrar), "tandem.registrar.ready") {
 		t.Error("a closed server still reports")
 	}
 }

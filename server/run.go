@@ -124,7 +124,7 @@ func (c *Config) settings(p *ports) (cfg nodeserver.Config, err error) {
 	r.MaxLease = min(max(c.Node.Lease, lease.Default), lease.Max)
 	r.DashboardURL, r.TraceURL = c.dashboardURL, c.traceURL
 	r.QueueFor, r.IsStateTemporary = c.queueFor, c.isStateTemporary
-	r.Meters = c.Node.MeterProvider
+	r.Meters = c.RegistrarMeterProvider
 	r.Actions = true // The buttons do only what the user's token may do through the API.
 	if c.Listen != "" {
 		cfg.DefaultName = fmt.Sprint(cmp.Or(enroll.HostName(), "server"), "-", p.API)

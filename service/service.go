@@ -116,7 +116,8 @@ func Defer(ctx context.Context, cleanup func(ctx context.Context) error) {
 // to a collector. Those made with [go.opentelemetry.io/otel.Meter] are there without it. If a name on the page clashes
 // with one of Tandem, or a collector of the registry fails, only that metric is left out, and the log says so.
 //
-// Metrics panics unless ctx comes from the setup of [Main] or of server.Main, and if the Config has a MeterProvider.
+// If registry is nil, or the Config has a MeterProvider, the service stops with an error. Metrics panics unless ctx comes
+// from the setup of [Main] or of server.Main.
 func Metrics(ctx context.Context, registry prometheus.Gatherer) {
 	if err := program.Metrics(ctx, registry); err != nil {
 		panic(err)

@@ -159,6 +159,7 @@ func registrarCommand() *cobra.Command {
 			// The registrar has metrics, and its queue and dashboard add spans to the traces of cancels.
 			flush := otelsetup.StartBeside(cmd.Context(), "registrar")
 			defer flush(cmd.Context())
+			cfg.Meters = otelsetup.RegistrarMeters()
 			return explainRegistrar(daemon.Registrar(cmd.Context(), localRegistrar(cfg)))
 		},
 	}

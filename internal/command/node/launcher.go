@@ -31,7 +31,7 @@ type Launcher struct {
 	Role         Role
 	flags        *pflag.FlagSet // They write to options. A command may offer only some of them.
 	fixed        []string       // flags whose variables and keys in the file are ignored
-	hasTelemetry bool           // whether another node of this process has set up telemetry
+	hasTelemetry bool           // whether the command has set up telemetry
 }
 
 // newLauncher adds all flags of a node to flags.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
@@ -119,9 +120,16 @@ func (l *local) isolate(cmd *cobra.Command) error {
 
 // run runs the registrar and the nodes until ctx is done. The registrar stops last, so that the nodes can leave.
 func (s *supervised) run(ctx context.Context) error {
+	page, shutdown, err := otelsetup.StartPaged(ctx, "node", s.log, s.gateway != "")
+	if err != nil {
+		return cli.Errorf(cli.Usage, "check the OTEL_ environment variables, which configure telemetry", "%w", err)
+	}
+	defer shutdown(ctx)
+	otelsetup.ReportStart(nil)
 	cfg := localRegistrar(daemon.Config{HTTP: s.http, NATSListen: s.nats, Realm: s.realm, Keys: s.keys, StateDir: s.state, Actions: s.actions})
 	cfg.OwnUserOnly = s.isOwnUserOnly
 	cfg.Logger = s.log
+	cfg.Meters = otelsetup.RegistrarMeters()
 	isReady := make(chan struct{})
 	cfg.Ready = func(r daemon.Ready) error {
 		s.where.Dashboard = r.HTTPURL
@@ -130,7 +138,7 @@ func (s *supervised) run(ctx context.Context) error {
 		return nil
 	}
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
-	var failure, err error
+	var failure error
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		failure = explainRegistrar(daemon.Registrar(serving, cfg))
@@ -138,7 +146,9 @@ func (s *supervised) run(ctx context.Context) error {
 	})
 	select {
 	case <-isReady:
-		err = s.runNodes(ctx)
+		first := s.newNode(0)
+		first.Metrics = page
+		err = s.runNodes(ctx, first)
 	case <-ctx.Done():
 	}
 	stopServing()
@@ -151,11 +161,10 @@ func (s *supervised) run(ctx context.Context) error {
 
 // runNodes runs the nodes until all have ended, and returns the first error. The first node has the gateway. The others
 // start when that listens, because their workers get its address.
-func (s *supervised) runNodes(ctx context.Context) error {
+func (s *supervised) runNodes(ctx context.Context, first *Launcher) error {
 	s.starting.Store(int32(s.nodes))
 	failures := make(chan error, s.nodes)
 	var wg sync.WaitGroup
-	first := s.newNode(0)
 	start := func(n *Launcher) {
 		wg.Go(func() {
 			err := n.Run(ctx, os.Stderr, runner.Run)
@@ -190,7 +199,7 @@ func (s *supervised) newNode(i int) *Launcher {
 	n := newLauncher(new(pflag.FlagSet), runner.Defaults())
 	n.given = s.settings
 	n.poolFlags = s.poolFlags
-	n.hasTelemetry = i > 0
+	n.hasTelemetry = true
 	n.Name = nodeName(i)
 	n.URL = s.where.Cluster
 	n.Realm = s.realm

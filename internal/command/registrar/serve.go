@@ -113,6 +113,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 		return daemon.Explain(daemon.ServeHandover(ctx, s.Config), s.Config)
 	}
 	s.StateRoots = stateRoots()
+	s.Meters = otelsetup.RegistrarMeters()
 	s.Ready = func(r daemon.Ready) error { return s.announce(cmd.OutOrStdout(), r) }
 	err = errors.Join(daemon.Explain(daemon.Registrar(ctx, s.Config), s.Config), s.readyFile.remove())
 	if err == nil && ctx.Err() != nil {

@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"strings"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	dto "github.com/prometheus/client_model/go"
-	"go.opentelemetry.io/contrib/exporters/autoexport"
 	"go.opentelemetry.io/contrib/instrumentation/runtime"
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetricgrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp"
@@ -22,48 +19,54 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"go.opentelemetry.io/otel/sdk/resource"
-
-	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // maxScrapes limits concurrent requests for the metrics page. Further ones get status 503.
 const maxScrapes = 4
 
-// meters is the provider of a process. It exports all metrics, but keeps those of a registrar off the pages of the node.
-// The registrar has a page of its own, so Prometheus would count them twice.
-type meters struct {
-	*sdkmetric.MeterProvider
-	registrar    *sdkmetric.MeterProvider // The exporters of the other read it.
-	hasRegistrar atomic.Bool
+// registrarMeters is the provider for a registrar of this process. Its metrics go to the exporters of the global provider,
+// but not to its pages. The registrar has a page of its own, so Prometheus would count them twice.
+type registrarMeters struct {
+	metric.MeterProvider
+	global *sdkmetric.MeterProvider
+	isUsed atomic.Bool
 }
 
-// Meter implements [metric.MeterProvider].
-func (m *meters) Meter(name string, options ...metric.MeterOption) metric.Meter {
-	if name != telemetry.RegistrarInstrumentation {
-		return m.MeterProvider.Meter(name, options...)
+// installed has the registrarMeters that belong to the global provider, if that has an exporter.
+var installed atomic.Pointer[registrarMeters]
+
+// RegistrarMeters returns the provider for a registrar that starts in this process. It is nil unless this package has
+// installed an exporter of metrics.
+func RegistrarMeters() metric.MeterProvider {
+	m := installed.Load()
+	if m == nil {
+		return nil
 	}
-	m.hasRegistrar.Store(true)
-	return m.registrar.Meter(name, options...)
+	m.isUsed.Store(true)
+	return m
 }
 
-// metrics returns a provider that includes the metrics of the Go runtime. If paged is set, it also returns the
+// ForceFlush has the exporters send all metrics now.
+func (m *registrarMeters) ForceFlush(ctx context.Context) error { return m.global.ForceFlush(ctx) }
+
+// addMetrics makes the providers of metrics, which include those of the Go runtime. If paged is set, it also makes the
 // handler of a Prometheus page.
-func metrics(ctx context.Context, res *resource.Resource, paged bool, env *environment) (m *meters, page http.Handler, err error) {
-	m = new(meters)
+func (p *providers) addMetrics(ctx context.Context, res *resource.Resource, paged bool, env *environment) error {
+	m := new(registrarMeters)
 	options := []sdkmetric.Option{sdkmetric.WithResource(res)}
 	registrar := []sdkmetric.Option{sdkmetric.WithCardinalityLimit(0)} // It has limits of its own.
 	newReader := func(ctx context.Context) (sdkmetric.Reader, error) {
 		if os.Getenv("OTEL_METRICS_EXPORTER") == "prometheus" {
-			return autoexport.NewMetricReader(ctx)
+			return servePage(ctx, env.own.Registries)
 		}
 		exporter, err := metricExporter(ctx)
 		if err != nil {
 			return nil, err
 		}
 		source := sdkmetric.NewManualReader(sdkmetric.WithTemporalitySelector(exporter.Temporality), sdkmetric.WithAggregationSelector(exporter.Aggregation))
-		registrar = append(registrar, sdkmetric.WithReader(source))
+		p.registrar, registrar = m, append(registrar, sdkmetric.WithReader(source))
 		return sdkmetric.NewPeriodicReader(utf8Metrics{exporter},
-			sdkmetric.WithProducer(readerProducer{source}), sdkmetric.WithProducer(bridge(env.own.Registries, &m.hasRegistrar))), nil
+			sdkmetric.WithProducer(readerProducer{source}), sdkmetric.WithProducer(bridge(env.own.Registries, &m.isUsed))), nil
 	}
 	if asked("METRICS") {
 		known := []string{"otlp", "console", "prometheus"}
@@ -75,17 +78,16 @@ func metrics(ctx context.Context, res *resource.Resource, paged bool, env *envir
 		}
 	}
 	if paged {
-		registry := prometheus.NewRegistry()
-		reader, err := promexporter.New(promexporter.WithRegisterer(registry), promexporter.WithoutScopeInfo())
+		reader, all, err := pageReader(prometheus.NewRegistry(), env.own.Registries, promexporter.WithoutScopeInfo())
 		if err != nil {
-			return nil, nil, err
+			return err
 		}
 		options = append(options, sdkmetric.WithReader(reader))
-		all := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return env.own.Registries.gather(registry), nil })
-		page = promhttp.HandlerFor(all, promhttp.HandlerOpts{EnableOpenMetrics: true, MaxRequestsInFlight: maxScrapes})
+		p.page = promhttp.HandlerFor(all, promhttp.HandlerOpts{EnableOpenMetrics: true, MaxRequestsInFlight: maxScrapes})
 	}
-	m.MeterProvider, m.registrar = sdkmetric.NewMeterProvider(options...), sdkmetric.NewMeterProvider(registrar...)
-	return m, page, runtime.Start(runtime.WithMeterProvider(m))
+	p.metrics = sdkmetric.NewMeterProvider(options...)
+	m.MeterProvider, m.global = sdkmetric.NewMeterProvider(registrar...), p.metrics
+	return runtime.Start(runtime.WithMeterProvider(p.metrics))
 }
 
 // A readerProducer adds the metrics of another provider to an export.

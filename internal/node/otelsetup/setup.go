@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/propagation"
 	sdklog "go.opentelemetry.io/otel/sdk/log"
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
@@ -111,6 +112,7 @@ func start(ctx context.Context, log *slog.Logger, own Program, attrs []attribute
 	}
 	if p.metrics != nil {
 		otel.SetMeterProvider(p.metrics)
+		installed.Store(p.registrar)
 	}
 	if p.logs != nil {
 		otel.SetLoggerProvider(p.logs)
@@ -128,9 +130,11 @@ func start(ctx context.Context, log *slog.Logger, own Program, attrs []attribute
 // providers holds the providers that the environment asks for. The others are nil.
 type providers struct {
 	traces  *sdktrace.TracerProvider
-	metrics *meters
+	metrics *sdkmetric.MeterProvider
 	page    http.Handler // serves the metrics to Prometheus
 	logs    *sdklog.LoggerProvider
+
+	registrar *registrarMeters
 }
 
 // build creates the providers that the environment asks for, without installing them. The caller must shut the result
@@ -152,7 +156,7 @@ func build(ctx context.Context, service string, paged bool, attrs []attribute.Ke
 		p.traces = traces(ctx, res, env)
 	}
 	if (asked("METRICS") || paged) && !env.own.HasMetrics {
-		if p.metrics, p.page, err = metrics(ctx, res, paged, env); err != nil {
+		if err := p.addMetrics(ctx, res, paged, env); err != nil {
 			return p, fmt.Errorf("metrics: %w", err)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
 	"github.com/tandem-actors/tandem/internal/link/tunnel"
+	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/node/toolset"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
@@ -198,6 +199,7 @@ func (s *Server) becomeReady(ctx, serving context.Context, n runner.ReadyNode) e
 // registrar is ready. When the registrar ends, it stops the node.
 func (s *Server) startRegistrar(ctx context.Context, stopNode context.CancelCauseFunc) <-chan struct{} {
 	cfg := s.cfg.Registrar
+	cfg.Meters = cmp.Or(cfg.Meters, otelsetup.RegistrarMeters())
 	isReady := make(chan struct{})
 	cfg.Ready = func(r daemon.Ready) error {
 		s.registrar = r

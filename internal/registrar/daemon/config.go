@@ -129,7 +129,7 @@ type Config struct {
 	Traces trace.TracerProvider
 	// Version is shown in the description of the HTTP API.
 	Version string
-	// Meters gets the registrar's metrics. If nil, the global provider of OpenTelemetry does.
+	// Meters gets the registrar's metrics. It may be nil.
 	Meters metric.MeterProvider
 	// Logger gets messages for operators. If nil, nothing is logged.
 	Logger *slog.Logger

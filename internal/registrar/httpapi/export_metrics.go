@@ -53,7 +53,7 @@ func (m *metrics) export() (stop func(context.Context)) {
 // flush has provider export now, if it can. A collector that hangs gets only half of the time of ctx, because open
 // requests have yet to end.
 func flush(ctx context.Context, provider metric.MeterProvider) {
-	p, canFlush := orGlobal(provider).(interface{ ForceFlush(context.Context) error })
+	p, canFlush := provider.(interface{ ForceFlush(context.Context) error })
 	if !canFlush {
 		return
 	}
@@ -68,15 +68,11 @@ func flush(ctx context.Context, provider metric.MeterProvider) {
 	}
 }
 
-func orGlobal(provider metric.MeterProvider) metric.MeterProvider {
-	if provider == nil {
-		return otel.GetMeterProvider()
-	}
-	return provider
-}
-
 func meterOf(provider metric.MeterProvider) metric.Meter {
-	return orGlobal(provider).Meter(telemetry.RegistrarInstrumentation)
+	if provider == nil {
+		return noop.Meter{}
+	}
+	return provider.Meter(telemetry.RegistrarInstrumentation)
 }
 
 // exportedName returns the name and the unit in OpenTelemetry from which a collector makes this name for Prometheus.

@@ -52,7 +52,17 @@ func (p *flushedProvider) ForceFlush(ctx context.Context) error {
 
 func TestExport_leavesOutWhatIsNoLongerKnown(t *testing.T) {
 	t.Parallel()
-	reader := sdkmetric.NewManualReader()
+	for _, temporality := range []metricdata.Temporality{metricdata.CumulativeTemporality, metricdata.DeltaTemporality} {
+		t.Run(temporality.String(), func(t *testing.T) {
+			t.Parallel()
+			selector := sdkmetric.WithTemporalitySelector(func(sdkmetric.InstrumentKind) metricdata.Temporality { return temporality })
+			leavesOutWhatIsNoLongerKnown(t, sdkmetric.NewManualReader(selector))
+		})
+	}
+}
+
+func leavesOutWhatIsNoLongerKnown(t *testing.T, reader *sdkmetric.ManualReader) {
+	t.Helper()
 	p := &flushedProvider{MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)), reader: reader}
 	var isDown atomic.Bool
 	w := newWorld(t, Config{Meters: p, Outcomes: outcomes.NewMeter(), FailingFunctions: func(context.Context) ([]outcomes.Function, error) {

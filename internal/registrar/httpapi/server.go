@@ -113,7 +113,7 @@ type Config struct {
 	// Servers has the list of servers, and StoreMeter metrics of their store. Both may be nil, but the second needs the first.
 	Servers    ServerAdmin
 	StoreMeter *StoreMeter
-	// Meters gets the metrics of /metrics, but for those of the process. If nil, the global provider of OpenTelemetry does.
+	// Meters gets the metrics of /metrics, but for those of the process. It may be nil.
 	Meters metric.MeterProvider
 	// Outcomes has the counts of ended runs, and FailingFunctions is that of the history. Both are set, or neither.
 	Outcomes         *outcomes.Meter
