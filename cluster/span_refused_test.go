@@ -73,7 +73,8 @@ func TestTrace_onlyFailedWorkHasErrors(t *testing.T) {
 				}
 				failed, counted := errorKinds(exporter), int64(0)
 				for series, n := range g.series() {
-					if strings.Contains(series, "error") {
+					// As with the spans, one series is the client's and one the server's.
+					if strings.Contains(series, "duration") && strings.Contains(series, "error") {
 						counted += n
 					}
 				}
