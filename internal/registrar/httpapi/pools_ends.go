@@ -35,9 +35,13 @@ type PoolFunction struct {
 	JobCounts
 }
 
+// maxTotals is how many counts an endCounter keeps although the latest poll lacks them. A program that generates the
+// names of its actors leaves hundreds each minute.
+const maxTotals = 10_000
+
 // An endCounter turns the totals that pools report into the jobs between two samples. It has no clock and no lock.
 type endCounter struct {
-	began time.Time                    // When it has begun to count.
+	began time.Time                    // It has forgotten no count that was made after that.
 	pools map[identity.UUID]poolTotals // By countID.
 	// unsure has the names for which the latest call of since had to leave out jobs.
 	unsure map[string]bool
@@ -81,6 +85,10 @@ func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][
 			}
 		}
 		c.pools[countID(p)] = totals
+	}
+	if len(c.pools) > len(pools)+maxTotals {
+		maps.DeleteFunc(c.pools, func(_ identity.UUID, p poolTotals) bool { return p.at.Before(now) })
+		c.began = now // One of them may return, and must not pass for a new one.
 	}
 	return ended
 }

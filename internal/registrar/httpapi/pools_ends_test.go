@@ -42,6 +42,38 @@ func TestEndCounter_countsEachJobOnce(t *testing.T) {
 	}
 }
 
+func TestEndCounter_forgetsGeneratedNamesAndCountsNothingTwice(t *testing.T) {
+	t.Parallel()
+	steady, silent := reporting(identity.New(), 1, 0), reporting(identity.New(), 100, 0)
+	now := identity.Born(steady.Actor.UUID)
+	counter, generated := endCounter{began: now.Add(-time.Minute)}, []journal.PoolLoad{steady, silent}
+	for range maxTotals + 1 {
+		generated = append(generated, reporting(identity.New(), 1, 0))
+	}
+	counter.since(now.Add(10*time.Minute), generated)
+	counter.since(now.Add(11*time.Minute), []journal.PoolLoad{steady})
+	if len(counter.pools) != 1 {
+		t.Errorf("it keeps %d counts, want 1", len(counter.pools))
+	}
+	got := counter.since(now.Add(12*time.Minute), []journal.PoolLoad{reporting(steady.Actor.UUID, 3, 0), silent})
+	if ended := sumOf(got["p"], "").Ended; ended != 2 || !counter.unsure["p"] {
+		t.Errorf("%d jobs have ended, unsure %t; want 2 and a doubt", ended, counter.unsure["p"])
+	}
+}
+
+func TestPoolSeries_hasNoZeroForAFunctionThatFoundNoRoom(t *testing.T) {
+	t.Parallel()
+	var s poolSeries
+	now, ends := time.Unix(10, 0), []work.Ends{{Endpoint: "f", Counts: work.Counts{Ended: 3}}}
+	s.add(now, []NamedPool{{Name: "other", ends: make([]work.Ends, maxCounts)}, {Name: "p", ends: ends}})
+	if all, f := s.samplesOf("p", "", now)[0], s.samplesOf("p", "f", now)[0]; *all.Ended != 3 || f.Ended != nil {
+		t.Errorf("the pool has %+v, and its function %+v", all, f)
+	}
+	if f := s.functionsOf(&NamedPool{Name: "p", ends: []work.Ends{{Endpoint: "f"}}}, now)[0]; f.Ended != nil {
+		t.Errorf("the function has %d jobs in the last hour, want no figure", *f.Ended)
+	}
+}
+
 func TestPoolSeries_countsEachFunction(t *testing.T) {
 	t.Parallel()
 	var s poolSeries

@@ -37,6 +37,7 @@ type poolSeries struct {
 type nameSeries struct {
 	points []point // The oldest first. There is at least one.
 	usedAt int64   // The time of the last point with any job, or 0.
+	isPool bool    // It has been the name of a pool.
 }
 
 // A point is a PoolSample in less room.
@@ -53,7 +54,7 @@ type point struct {
 //
 // Two limits bound the memory. A sample counts the finished jobs of each endpoint in ends. Once all samples have
 // maxCounts such counts together, a new one keeps only its pool's total, and is marked as partial. Beyond maxSeries
-// names, a new name is recorded only if it has jobs, and replaces the name that was idle longest.
+// names, a new name is recorded only if it has jobs, and replaces an idle one; see dropUnused.
 func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 	if s.names == nil {
 		s.names = make(map[string]*nameSeries)
@@ -85,22 +86,32 @@ func (s *poolSeries) add(now time.Time, pools []NamedPool) {
 		}
 	}
 	for _, p := range newcomers {
-		if len(s.names) < maxSeries || p.hasJobs() && s.dropUnused(now) {
+		if len(s.names) < maxSeries || p.hasJobs() && s.dropUnused(now, p.Type == TypePool) {
 			s.names[p.Name] = new(nameSeries)
 			s.names[p.Name].add(now, p)
 		}
 	}
 }
 
-// dropUnused removes the name that has had no jobs for the longest time. It reports false if all have jobs now.
-func (s *poolSeries) dropUnused(now time.Time) bool {
-	unused, since := "", now.Unix()
+// dropUnused makes room for a name, and reports whether it could. Go programs may generate names by the thousand. So only a
+// pool replaces a pool, and it replaces any other name first.
+func (s *poolSeries) dropUnused(now time.Time, isForPool bool) bool {
+	if !isForPool {
+		return s.dropLeastUsed(false, now.Unix())
+	}
+	return s.dropLeastUsed(false, math.MaxInt64) || s.dropLeastUsed(true, now.Unix())
+}
+
+// dropLeastUsed removes the pool, or the other name, that has had no jobs for the longest time. It reports false if all
+// of these have had jobs at or after the Unix time before.
+func (s *poolSeries) dropLeastUsed(isPool bool, before int64) bool {
+	unused, since := "", before
 	for name, n := range s.names {
-		if n.usedAt < since {
+		if n.isPool == isPool && n.usedAt < since {
 			unused, since = name, n.usedAt
 		}
 	}
-	if since == now.Unix() {
+	if since == before {
 		return false
 	}
 	delete(s.names, unused)
@@ -119,7 +130,7 @@ func (s *poolSeries) samplesOf(name, function string, now time.Time) (samples []
 			continue
 		}
 		sample := PoolSample{Time: time.Unix(p.at, 0).UTC(), Waiting: int(p.waiting), Running: int(p.running), Partial: p.isPartial}
-		if !p.isUncounted {
+		if p.knows(function) {
 			sample.JobCounts = jobCountsOf(sumOf(p.ends, function))
 		}
 		// A negative wait means that it is unknown.
@@ -152,7 +163,8 @@ func (s *poolSeries) sumSince(name string, after time.Time) *JobCounts {
 }
 
 // functionsOf returns the jobs of the last hour for each endpoint of pool, sorted by name. Current endpoints without
-// jobs are included. Counts without an endpoint are totals of the whole pool, and are left out.
+// jobs are included. Counts without an endpoint are totals of the whole pool, and are left out. They may hide
+// the jobs of an endpoint that seems to have had none, so that gets no figures.
 func (s *poolSeries) functionsOf(pool *NamedPool, now time.Time) (all []PoolFunction) {
 	sums := make(map[string]work.Counts)
 	add := func(ends []work.Ends) {
@@ -170,9 +182,14 @@ func (s *poolSeries) functionsOf(pool *NamedPool, now time.Time) (all []PoolFunc
 			}
 		}
 	}
+	hasUnnamed := sums[""].Ended > 0
 	delete(sums, "")
 	for name, sum := range sums {
-		all = append(all, PoolFunction{name, jobCountsOf(sum)})
+		f := PoolFunction{Name: name}
+		if sum.Ended > 0 || !hasUnnamed {
+			f.JobCounts = jobCountsOf(sum)
+		}
+		all = append(all, f)
 	}
 	slices.SortFunc(all, func(a, b PoolFunction) int { return cmp.Compare(a.Name, b.Name) })
 	return all
@@ -196,11 +213,24 @@ func (n *nameSeries) add(now time.Time, pool *NamedPool) {
 		// An int32 holds 24 days in milliseconds, and toInt32 caps a longer wait.
 		p.waitMS = toInt32(*pool.WaitSeconds * 1000)
 	}
+	n.isPool = n.isPool || pool.Type == TypePool
 	// If there are too many names, the one with the oldest usedAt is dropped.
 	if pool.hasJobs() {
 		n.usedAt = p.at
 	}
 	n.points = append(slices.Delete(n.points, 0, max(0, len(n.points)-maxSamples+1)), p)
+}
+
+// knows reports whether p has the ended jobs of a function, or of all if that is empty. Those of a function that it does not
+// list may be among the jobs that found no room, and have no endpoint.
+func (p point) knows(function string) bool {
+	has := func(endpoint string) bool {
+		return slices.ContainsFunc(p.ends, func(e work.Ends) bool { return e.Endpoint == endpoint })
+	}
+	if p.isUncounted {
+		return false
+	}
+	return function == "" || has(function) || !has("")
 }
 
 func (p point) isExpired(now time.Time) bool { return p.at <= now.Add(-sampleAge).Unix() }

@@ -16,6 +16,7 @@ func TestPoolSeries(t *testing.T) {
 	p := func(waiting int) []NamedPool {
 		return []NamedPool{{Name: "p", Waiting: waiting, WaitSeconds: new(1.5)}}
 	}
+	pool := []NamedPool{{Name: "p", Type: TypePool, Waiting: 1}}
 	others := func(running int) (pools []NamedPool) {
 		for i := range maxSeries {
 			pools = append(pools, NamedPool{Name: fmt.Sprint(i), Running: running})
@@ -37,6 +38,8 @@ func TestPoolSeries(t *testing.T) {
 		{"an idle name finds no room", []step{{10, others(0)}, {20, p(0)}}, 20, ""},
 		{"a name with jobs replaces an idle one", []step{{10, others(0)}, {20, append(others(0), p(1)...)}}, 20, "20:1:1.5"},
 		{"but none with jobs", []step{{10, others(1)}, {20, append(p(1), others(1)...)}}, 20, ""},
+		{"unless it is a pool, and they are none", []step{{10, others(1)}, {20, append(others(1), pool...)}}, 20, "20:1:?"},
+		{"other names never replace a pool", []step{{10, pool}, {20, others(1)}}, 20, "10:1:?"},
 		{"expired names make room", []step{{10, others(1)}, {3610, p(0)}}, 3610, "3610:0:1.5"},
 	} {
 		var s poolSeries
