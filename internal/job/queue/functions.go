@@ -1,12 +1,6 @@
 package queue
 
-import (
-	"slices"
-	"time"
-
-	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
-)
+import "time"
 
 // OtherFunctions is the name of the [FunctionQueue] that adds up the functions that have none of their own.
 const OtherFunctions = "_OTHER"
@@ -35,20 +29,4 @@ func ageOf(since, now time.Time) time.Duration {
 	}
 	// since comes from another machine's clock, which may be ahead.
 	return max(0, now.Sub(since))
-}
-
-// Function returns the queued runs for an endpoint of the actors with that name. An entity stands for all of its kind.
-// If isKnown is false, the caller must show no figure.
-func (s *Status) Function(actor, endpoint string) (f FunctionQueue, isKnown bool) {
-	actor, name := actorname.Queue(actor), spread.Function(endpoint)
-	isKnown = s.CountsFunctions
-	if i := slices.IndexFunc(s.Queues, func(q Queue) bool { return q.Actor == actor }); i >= 0 {
-		for _, f := range s.Queues[i].Functions {
-			if f.Function == name {
-				return f, true
-			}
-			isKnown = isKnown && f.Function != OtherFunctions
-		}
-	}
-	return FunctionQueue{Function: name}, isKnown
 }

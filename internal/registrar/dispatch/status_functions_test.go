@@ -26,12 +26,24 @@ func bornNow(a *queue.Add) {
 	copy(a.Record.Run.ID[:6], now[:])
 }
 
+// rowOf returns the figures of a function, and whether s lists it.
+func rowOf(s *queue.Status, actor, function string) (queue.FunctionQueue, bool) {
+	for _, q := range s.Queues {
+		for _, f := range q.Functions {
+			if q.Actor == actor && f.Function == function {
+				return f, true
+			}
+		}
+	}
+	return queue.FunctionQueue{Function: function}, false
+}
+
 // counts checks the figures of a function.
 func (w *world) counts(actor string, want queue.FunctionQueue) {
 	w.Helper()
-	got, isKnown := w.status().Function(actor, want.Function)
-	if diff := cmp.Diff(want, got, cmpopts.EquateApproxTime(time.Millisecond)); diff != "" || !isKnown {
-		w.Errorf("%s/%s is known: %t (-want +got):\n%s", actor, want.Function, isKnown, diff)
+	got, isListed := rowOf(w.status(), actor, want.Function)
+	if diff := cmp.Diff(want, got, cmpopts.EquateApproxTime(time.Millisecond)); diff != "" || !isListed {
+		w.Errorf("%s/%s is listed: %t (-want +got):\n%s", actor, want.Function, isListed, diff)
 	}
 }
 
@@ -90,7 +102,7 @@ func TestFunctions_ageOfReadyRunsLeavesOutOtherWaits(t *testing.T) {
 // waitsSince checks since when the oldest ready run of farm/job has needed only a worker.
 func (w *world) waitsSince(want time.Time) {
 	w.Helper()
-	if f, _ := w.status().Function("farm", "job"); !cmp.Equal(f.OldestReady, want, cmpopts.EquateApproxTime(time.Millisecond)) {
+	if f, _ := rowOf(w.status(), "farm", "job"); !cmp.Equal(f.OldestReady, want, cmpopts.EquateApproxTime(time.Millisecond)) {
 		w.Errorf("a run is ready since %v, want %v", f.OldestReady, want)
 	}
 }
@@ -176,7 +188,7 @@ func TestFunctions_countAllEntitiesOfAKindTogether(t *testing.T) {
 		if len(s.Queues) != 2 || s.Queues[0].Actor != "entity:cart" || len(s.Queues[0].Functions) != 1 {
 			w.Fatalf("the queues are %+v, want farm and one for the kind", s.Queues)
 		}
-		if got, _ := s.Function("entity:cart:7", "job"); got.Waiting != 200 {
+		if got, _ := rowOf(s, "entity:cart", "job"); got.Waiting != 200 {
 			w.Errorf("got %+v, want the runs of all keys", got)
 		}
 	})
@@ -212,10 +224,10 @@ func TestFunctions_areBoundedDespiteTypos(t *testing.T) {
 				w.Errorf("the last row is %+v, want the rest with its age", rest)
 			}
 			w.counts("farm", queue.FunctionQueue{Function: "unused"})
-			if f, _ := s.Function("entity:cart", "job"); f.Waiting != 1 {
+			if f, _ := rowOf(s, "entity:cart", "job"); f.Waiting != 1 {
 				w.Errorf("typos have displaced the function of another name: %+v", f)
 			}
-			if f, isKnown := s.Function("farm", "line\nbreak"); isKnown {
+			if f, isListed := rowOf(s, "farm", "line\nbreak"); isListed {
 				w.Errorf("a function without a row has the figures %+v", f)
 			}
 		}
