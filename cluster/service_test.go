@@ -47,3 +47,29 @@ func TestOffer_aServiceBelongsToItsNode(t *testing.T) {
 		}
 	})
 }
+
+// A call within a node begins on the fast path, which has no sides until somebody looks.
+func TestOffer_aLocalCallOfAServiceIsNoJob(t *testing.T) {
+	t.Parallel()
+	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
+		const ask = cluster.Func[int, int]("ask")
+		n, ctx := c.Node("n"), t.Context()
+		var running map[string]int
+		look := ask.Serve(func(context.Context, int) (int, error) {
+			running = n.RunningJobs()
+			return 0, nil
+		})
+		if err := n.Offer("desk", look); err != nil {
+			t.Fatal(err)
+		}
+		actor, err := n.Spawn(ctx, "actor", ask.Serve(func(ctx context.Context, i int) (int, error) {
+			return ask.Call(ctx, n.Service(n.ID().Node, "desk"), i)
+		}))
+		if err == nil {
+			_, err = ask.Call(ctx, actor, 1)
+		}
+		if err != nil || len(running) != 1 || running["actor"] != 1 {
+			t.Errorf("the node reports %v, %v; want one job of the actor", running, err)
+		}
+	})
+}

@@ -63,6 +63,9 @@ func (s *Child) Began(at, due time.Time) {
 	}
 }
 
+// IsOfService reports whether the endpoint belongs to the node itself, and so is no job.
+func (s *Child) IsOfService() bool { return s.owner.IsService() }
+
 // Progress says whether the endpoint waits for its turn in a mailbox, and since when it waits or runs. That time is zero
 // if it is unknown.
 func (s *Child) Progress() (since time.Time, isWaiting bool) {
@@ -86,7 +89,7 @@ func (s *Child) InTurn(ctx context.Context, t *mailbox.Turn, work func(context.C
 // succeed without sides; see [LocalCall.finish]. It takes no lock if there is nothing to count.
 func (s *Child) count(err error, isRefused bool) {
 	ended, last := uint64(s.extraCalls.Load()+1), work.Succeeded
-	if ended == 0 || s.owner.IsService() {
+	if ended == 0 || s.IsOfService() {
 		return
 	}
 	if isRefused {

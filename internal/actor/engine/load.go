@@ -33,10 +33,9 @@ func (n *Node) Load(jobsOf string, isPool func(name string) bool) map[string]*wo
 		w.Waits = []work.Wait{{Age: max(time.Since(since), work.LongestWait(w.Waits))}}
 	}
 	n.eachWait(wait)
-	n.ExpandAll()
 	for _, s := range n.Links.allSides() {
 		child, about := s.AsChild(), s.Trail().About
-		if child == nil || s.Trail().IsService {
+		if child == nil || child.IsOfService() {
 			continue
 		}
 		name := actorname.Queue(about.Me.Name)
