@@ -76,12 +76,12 @@ func (s *Child) Progress() (since time.Time, isWaiting bool) {
 	return since, r.isWaiting
 }
 
-// InTurn runs work in the turn t, which has joined its box. The wait for it does not count as time of the endpoint.
-func (s *Child) InTurn(ctx context.Context, t *mailbox.Turn, work func(context.Context) error) error {
+// InTurn calls run in the turn t, which has joined its box. The wait for it does not count as time of the endpoint.
+func (s *Child) InTurn(ctx context.Context, t *mailbox.Turn, run func(context.Context) error) error {
 	ran := s.watch.pause(s.host, t)
 	return t.Run(ctx, func(ctx context.Context) error {
 		s.watch.resume(s.host, ran)
-		return work(ctx)
+		return run(ctx)
 	})
 }
 
