@@ -79,10 +79,10 @@ func (s *grouping) shapeOf(pattern string) shape {
 // familyOf returns the family of m. It returns nil if that is new, and there is no room.
 func (s *grouping) familyOf(m *member, hasRoom bool) *family {
 	k := m.key
-	k.pattern = m.shape.frame()
+	k.pattern, k.alias = m.shape.frame(), alias{}
 	var names slotSet
 	if s.only != "" {
-		k.statuses, names = "", ^names
+		k.codes, names = "", ^names
 	}
 	if s.families[k] == nil && hasRoom {
 		s.families[k] = &family{names: names, groups: make(map[string]*member)}
@@ -158,6 +158,9 @@ func (s *grouping) largest() (listed []*Group, others int) {
 		g.State, g.Error = k.state, title(k.kind, m.message)
 		if m.isMixed {
 			g.Error = title(k.kind, m.shape.text(m.varying))
+			if k.codes != "" { // The text masks them.
+				g.Error += " [" + k.codes + "]"
+			}
 		}
 		listed, others = append(listed, &g), others-g.Count
 	}

@@ -1,11 +1,14 @@
 package failures
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -14,8 +17,18 @@ import (
 type key struct {
 	name                          Name
 	machine, state, kind, pattern string
-	statuses                      string // See statusesIn.
+	codes                         string // See codesIn.
+	alias
 }
+
+// An alias has what decides the ids of a key, but not its group.
+type alias struct {
+	hasPlace   bool   // See codesIn.
+	oldPattern string // That of release 0.6.0.
+}
+
+// ordinal matches a number that generalize takes for a code, as in "error 3 of 7".
+var ordinal = lazy.Regexp(`(?i)\b(error:?) \d+ of <n>`)
 
 // keyOf returns the key of an unsuccessful run, and its exact message. The cause in the key consists of the state, the
 // canceller or error type, and the message with numbers and paths masked.
@@ -29,19 +42,26 @@ func keyOf(run *journal.Run, c Cause) (k key, message string) {
 		k.kind, k.pattern = message, generalize(c.pattern)
 		message = c.Line
 	}
-	k.statuses = statusesIn(message)
+	k.codes, k.hasPlace = codesIn(message)
+	if k.oldPattern = k.pattern; strings.Contains(k.pattern, " of <n>") {
+		k.pattern = ordinal().ReplaceAllString(k.pattern, "$1 <n> of <n>")
+		k.hasPlace = k.hasPlace || k.pattern != k.oldPattern
+	}
 	return k, message
 }
+
+// noCode stands for the codes of a key that has none.
+const noCode = "-"
 
 // hashLength is the length of the id of a key.
 const hashLength = 12
 
-// hash returns the id of the group that has only k, if more is empty. Without statuses, it is the id that release 0.6.0
+// hash returns the id of the group that has only k, if more is empty. Without codes, it is the id that release 0.6.0
 // computes, so keyOf and generalize must keep their results.
 func (k key) hash(more ...string) string {
 	parts := append([]string{k.name.Pool, k.name.Function, k.machine, k.state, k.kind, k.pattern}, more...)
-	if k.statuses != "" {
-		parts = append(parts, k.statuses)
+	if k.codes != "" {
+		parts = append(parts, k.codes)
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
 	return hex.EncodeToString(sum[:hashLength/2])
@@ -51,6 +71,9 @@ func (k key) hash(more ...string) string {
 // of these. So the id alone decides which failures it selects, whichever others there are by then.
 func (k key) id(s shape, names slotSet) string {
 	if names == 0 {
+		if k.hasPlace { // The id of release 0.6.0 would also select the failures that have a code.
+			k.codes = cmp.Or(k.codes, noCode)
+		}
 		return k.hash()
 	}
 	k.pattern = s.frame()
@@ -63,10 +86,9 @@ func (k key) isIn(id string) bool {
 		names, err := strconv.ParseUint(id[hashLength:], 16, maxSlots)
 		return err == nil && k.id(shapeOf(k.pattern), slotSet(names)) == id
 	}
-	if id == "" || k.hash() == id {
+	if k.codes = cmp.Or(k.codes, noCode); id == "" || k.hash() == id {
 		return true
 	}
-	hasStatuses := k.statuses != ""
-	k.statuses = "" // As in a link of release 0.6.0.
-	return hasStatuses && k.hash() == id
+	k.codes, k.pattern = "", k.oldPattern // As in release 0.6.0.
+	return k.hash() == id
 }

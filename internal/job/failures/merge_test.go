@@ -17,7 +17,7 @@ import (
 
 var (
 	users  = []string{"ann", "bob", "cyd", "dee", "eve", "fred", "gus", "hal", "ida", "user7", "o'brien", "Zoë"}
-	people = []string{"Ann Lee", "Bob", "Mary Jane Watson", "José Núñez"}
+	people = []string{"Ann Lee", "Bob", "Mary Jane Watson", "José Núñez", "Bob van Dyke", "Ana de la Cruz"}
 	hosts  = []string{"db.example.com", "cache-1.eu.internal.net", "mail.example.org", "10.0.0.7", "localhost"}
 	mails  = []string{"ann@example.com", "no-reply@example.org", "bob.lee+x@mail.test"}
 	files  = []string{"report.pdf", "error.log", "in/a.png", "IMG_0042.jpg", "Makefile"}
@@ -197,7 +197,7 @@ func TestMerge_anIDKeepsItsMeaningWhenMoreFailuresArrive(t *testing.T) {
 		return report(t, s, asAdmin)
 	}
 	alone, three := fail("ann"), fail("bob", "cyd")
-	if g := fail("dee", "eve").Groups[0]; g.Count != 5 || g.Error != "the mailbox of <name> returned <n>" || g.Runs[0].ID != m.all[4].ID {
+	if g := fail("dee", "eve").Groups[0]; g.Count != 5 || g.Error != "the mailbox of <name> returned <n> [500]" || g.Runs[0].ID != m.all[4].ID {
 		t.Errorf("got %+v", g)
 	}
 	for _, tt := range []struct {

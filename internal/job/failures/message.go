@@ -3,7 +3,6 @@ package failures
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
 
@@ -69,28 +68,6 @@ func generalize(message string) string {
 		// No word starts here, so copy one separator or punctuation mark. All of these are single bytes.
 		b.WriteByte(message[0])
 		message = message[1:]
-	}
-	return b.String()
-}
-
-// answerWords are further words after which a number may be a status of HTTP.
-var answerWords = []string{"returned", "responded", "replied", "answered", "response", "status_code", "statuscode", "http/1.0", "http/1.1", "http/2"}
-
-// statusesIn returns the statuses of HTTP that generalize masks, because they follow none of codeWords. Any other number
-// in such a place counts as "-".
-func statusesIn(message string) string {
-	var b strings.Builder
-	isAnswer := false
-	for word := range strings.FieldsFuncSeq(message, isSeparator) {
-		word = strings.TrimRight(word, ".:")
-		if isAnswer && strings.ContainsFunc(word, unicode.IsDigit) {
-			if n, _ := strconv.Atoi(word); n < 400 || n > 599 {
-				word = "-"
-			}
-			b.WriteString(word)
-		}
-		isFiller := word == "with" || word == ""
-		isAnswer = isAnswer && isFiller || slices.ContainsFunc(answerWords, func(w string) bool { return strings.EqualFold(w, word) })
 	}
 	return b.String()
 }

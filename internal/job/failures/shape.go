@@ -48,6 +48,8 @@ var (
 	subword = lazy.Regexp(`\p{Lu}+\p{Ll}*|\p{Ll}+`)
 	// dotted matches the name of a host or a file.
 	dotted = lazy.Regexp(`\.[a-z<][a-z<>]{0,7}(:<n>)?$`)
+	// nameGap matches what is between the capitalized words of a name, as in Bob van Dyke.
+	nameGap = lazy.Regexp(`^ ((van|von|de[lnr]?|d[aiu]|dos|l[ae]|te[nr]|bin|al) )*`)
 
 	closingQuotes = map[rune]string{'"': `"`, '\'': `'`, '`': "`", '‘': "’", '“': "”"}
 )
@@ -109,11 +111,12 @@ func endOfName(pattern string, start, end int) (_ int, isQuoted bool) {
 		}
 	}
 	for last := pattern[start:end]; isProperNoun(last) && strings.HasPrefix(pattern[end:], " "); {
-		last = word().FindString(pattern[end:])
-		if !isProperNoun(last) || !strings.HasPrefix(pattern[end+1:], last) {
+		next := end + len(nameGap().FindString(pattern[end:]))
+		last = word().FindString(pattern[next:])
+		if !isProperNoun(last) || !strings.HasPrefix(pattern[next:], last) {
 			break
 		}
-		end += 1 + len(last)
+		end = next + len(last)
 	}
 	return end, false
 }
