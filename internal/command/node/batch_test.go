@@ -140,6 +140,7 @@ func TestBatch_isFoundByItsLabelAndRepeated(t *testing.T) {
 		}
 		u.expect(0, "1 of 2.*exit status 1", "failures --by "+own.By)
 		u.expect(cli.NotFound, "no failure is in group", "failures 0123456789ab")
+		u.expect(cli.NotFound, "no group has the id", "failures retry 0123456789ab")
 		u.expect(0, "would queue 1 run again", "failures retry --env KEY=2 --dry-run --by "+own.By)
 		u.expect(0, "would queue 1 run", "batch retry decade --env KEY=2 --dry-run")
 		u.expect(0, "queued 1 run.*none had them before: OTHER", "batch retry decade --env KEY=2 --env OTHER=3")

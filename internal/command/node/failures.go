@@ -114,6 +114,17 @@ func printFailures(cmd console, out *cli.Output, r *failures.Report, group strin
 	return nil
 }
 
+// whyNoRetry returns the error for a group in which a retry has found no run. r is the report of that group.
+func whyNoRetry(group string, r *failures.Report) error {
+	switch {
+	case r.Total > 0:
+		return cli.Errorf(cli.NotFound, hintFailures, "group %s has no run that you can retry; calls and earlier attempts are never retried", group)
+	case r.Doubt != "":
+		return cli.Errorf(cli.NotFound, hintFailures, "found no group with the id %s, but %s", group, r.Doubt)
+	}
+	return cli.Errorf(cli.NotFound, hintFailures, "no group has the id %s", group)
+}
+
 // A failureList is a report, with the methods that package cli needs to print it.
 type failureList struct {
 	gateway.Failures
@@ -217,7 +228,8 @@ call. A run that cannot be repeated as it was is skipped and named, and the exit
 				return err
 			}
 			if q.Group != "" && result.Matched == 0 {
-				return cli.Errorf(cli.NotFound, hintFailures, "group %s has no run that you can retry; calls and earlier attempts are never retried", q.Group)
+				report, err := to.Batches().Failures(ctx, q)
+				return cmp.Or(err, whyNoRetry(q.Group, &report))
 			}
 			if err := out.Print(cmd.OutOrStdout(), retriedFailures{gateway.RetriedFailures{API: cli.API, Retried: result}, r.DryRun}); err != nil {
 				return err

@@ -40,6 +40,19 @@ func TestFailures_refusesEmptyValuesThatWouldWidenARetry(t *testing.T) {
 	}
 }
 
+func TestFailures_retryTellsAnUnknownGroupFromOneWithoutRuns(t *testing.T) {
+	t.Parallel()
+	for want, r := range map[string]failures.Report{
+		"no group has the id deadbeef0000": {},
+		"but some were not read":           {Doubt: "some were not read"},
+		"has no run that you can retry":    {Total: 1},
+	} {
+		if err := whyNoRetry("deadbeef0000", &r); !strings.Contains(err.Error(), want) {
+			t.Errorf("got %q, want %q in it", err, want)
+		}
+	}
+}
+
 func TestRuns_tableNamesBothRunsOfARetry(t *testing.T) {
 	t.Parallel()
 	old, again := identity.New(), identity.New()
