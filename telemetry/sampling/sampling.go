@@ -12,7 +12,14 @@ import (
 // KeepCancels returns a sampler that keeps every span of a cancel, and leaves all other spans to next. Cancels are rare,
 // and are what people look for. Wrap the outermost sampler, because one such as [sdktrace.ParentBased] may decide
 // without asking those within it.
-func KeepCancels(next sdktrace.Sampler) sdktrace.Sampler { return cancelSampler{next} }
+//
+// If next is nil, the SDK's default sampler, ParentBased(AlwaysSample()), takes its place.
+func KeepCancels(next sdktrace.Sampler) sdktrace.Sampler {
+	if next == nil {
+		next = sdktrace.ParentBased(sdktrace.AlwaysSample())
+	}
+	return cancelSampler{next}
+}
 
 type cancelSampler struct{ next sdktrace.Sampler }
 
