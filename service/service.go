@@ -113,8 +113,8 @@ func Defer(ctx context.Context, cleanup func(ctx context.Context) error) {
 }
 
 // Metrics adds the metrics of a Prometheus registry, such as [prometheus.DefaultGatherer], to /metrics and to what is sent
-// to a collector. Those made with [go.opentelemetry.io/otel.Meter] are there without it. If a name on the page clashes
-// with one of Tandem, or a collector of the registry fails, only that metric is left out, and the log says so.
+// to a collector. Those made with [go.opentelemetry.io/otel.Meter] are there without it. A metric of the registry
+// whose name begins with "tandem_", or whose collector fails, is left out of both, and the log has a warning.
 //
 // If registry is nil, or the Config has a MeterProvider, the service stops with an error. Metrics panics unless ctx comes
 // from the setup of [Main] or of server.Main.

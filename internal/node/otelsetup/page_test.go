@@ -15,7 +15,7 @@ import (
 
 func TestServePage_hasTheRegistriesOfTheProgram(t *testing.T) {
 	setenv(t, "OTEL_EXPORTER_PROMETHEUS_HOST=127.0.0.1", "OTEL_EXPORTER_PROMETHEUS_PORT=0")
-	own, registry := new(Registries), prometheus.NewRegistry()
+	own, registry := NewRegistries(slog.New(slog.DiscardHandler)), prometheus.NewRegistry()
 	reader, err := servePage(t.Context(), own)
 	if err != nil {
 		t.Fatal(err)

@@ -60,7 +60,7 @@ func (p Program) runProcess() error {
 	}
 	log := cmp.Or(p.Node.Logger, logging.New(os.Stderr, env.level))
 	if p.Node.MeterProvider == nil {
-		p.registries = new(otelsetup.Registries)
+		p.registries = otelsetup.NewRegistries(log)
 	}
 	page, flush, err := otelsetup.StartProgram(context.Background(), log, otelsetup.Program{
 		Name: filepath.Base(os.Args[0]), Version: version(), IsPaged: env.probes != "" || p.IsServer, Registries: p.registries,
