@@ -136,6 +136,7 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	// Stop watching for the loss of the run, and count its outcome in the failure statistics of its node.
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
+	s.pools.noteSuccess(r)
 	// Let a new run use the text that prevented duplicates of this one (Unique), and wake whatever waits for the run.
 	if r.State != journal.RunLost {
 		s.uniques.noteGone(r.ID, s.round.now)

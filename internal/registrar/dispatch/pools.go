@@ -41,6 +41,8 @@ type poolTable struct {
 	names    map[string]nameNote
 	goActors map[goEndpoint]identity.UUID // An actor that has each endpoint. It may have ended.
 
+	ofEntities map[goEndpoint]bool // The endpoints of kinds of which a run has succeeded in this term.
+
 	actors    map[string][]identity.ActorID // By name.
 	takers    map[identity.NodeID]bool
 	nodeNames map[string]bool // Those of takers.

@@ -7,14 +7,18 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file adds the functions to a status. The stored notes of the names tell which functions are idle, so every
-// dispatcher lists them, and the path of a run keeps no figure for it.
+// dispatcher lists them, and the path of a run keeps no figure for it. Only the functions of entities must prove
+// themselves in each term.
 
 // Limit (cluster): Functions whose queued runs are counted apart: {}. The pools with the most functions count their rest
 // as `_OTHER`.
@@ -52,29 +56,46 @@ func (s *queueState) addFunctions(status *queue.Status, counts map[string]order.
 	}
 }
 
-// knownFunctions returns, by actor name, the functions that pools have declared or for which runs were accepted. Each
-// is true if an actor is known to have had it.
+// noteSuccess remembers that an entity has the endpoint of r, if r has succeeded. Nothing less proves that, because a
+// host takes runs for any endpoint. At the limit, it forgets the others.
+func (pt *poolTable) noteSuccess(r *journal.Run) {
+	if r.State != journal.RunOK || !lease.IsEntity(r.Actor.Name) {
+		return
+	}
+	e := goEndpoint{actor: actorname.Queue(r.Actor.Name), name: r.Endpoint}
+	if pt.ofEntities == nil || !pt.ofEntities[e] && len(pt.ofEntities) >= maxFunctions {
+		pt.ofEntities = make(map[goEndpoint]bool)
+	}
+	pt.ofEntities[e] = true
+}
+
+// knownFunctions returns, by actor name, the functions that an actor is known to have had. Others may be any text of a
+// client, so they are listed only while they have runs.
 func (pt *poolTable) knownFunctions() map[string]map[string]bool {
 	all := make(map[string]map[string]bool)
-	note := func(actor, endpoint string, exists bool) {
+	note := func(actor, endpoint string) {
 		if all[actor] == nil {
 			all[actor] = make(map[string]bool)
 		}
-		name := spread.Function(endpoint)
-		all[actor][name] = all[actor][name] || exists
+		all[actor][spread.Function(endpoint)] = true
 	}
 	for actor, n := range pt.names {
 		for endpoint, exists := range n.Exists {
-			note(actor, endpoint, exists)
+			if exists && !lease.IsEntity(actor) {
+				note(actor, endpoint)
+			}
 		}
 		for _, v := range n.Variants {
 			for _, endpoint := range v.Endpoints {
-				note(actor, endpoint, true)
+				note(actor, endpoint)
 			}
 		}
 	}
 	for e := range pt.goActors {
-		note(e.actor, e.name, true)
+		note(e.actor, e.name)
+	}
+	for e := range pt.ofEntities {
+		note(e.actor, e.name)
 	}
 	return all
 }

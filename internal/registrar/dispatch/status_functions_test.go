@@ -181,6 +181,28 @@ func TestFunctions_stayListedWhenTheirRunsAreGone(t *testing.T) {
 	})
 }
 
+func TestFunctions_thatMayNotExistAreListedOnlyWithRuns(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.join("a", "job")
+		w.ask(cancels(w.add(calling("typo"), checked)))
+		w.add(forCart("a"), calling("add"), checked)
+		w.add(forCart("b"), calling("typo"), checked)
+		if got := w.status().Queues[0].Functions; len(got) != 2 {
+			w.Errorf("the functions with runs are %+v, want both", got)
+		}
+		x := wantsCarts(w.joinHost())
+		x.Wants[0].Endpoints = []string{"add", "typo"}
+		for _, given := range w.ask(x).Assigned {
+			w.ask(w.ends(given.Run, map[string]string{"add": journal.RunOK, "typo": journal.RunFailed}[given.Run.Endpoint]))
+		}
+		for i, want := range []string{"add", "job"} {
+			if q := w.status().Queues[i]; !cmp.Equal(q.Functions, []queue.FunctionQueue{{Function: want}}) {
+				w.Errorf("%s has the functions %+v, want an idle %s", q.Actor, q.Functions, want)
+			}
+		}
+	})
+}
+
 func TestFunctions_countAllEntitiesOfAKindTogether(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.addEach(200, func(i int) []option { return []option{forCart(fmt.Sprint(i))} })
