@@ -50,7 +50,8 @@ func codesIn(message string) (codes string, hasPlace bool) {
 			continue
 		}
 		code, isPlace := codeAt(strings.ToLower(words[i-2]), strings.ToLower(words[i-1]), strings.TrimRight(words[i], ".:"), words[i+1])
-		if hasPlace = hasPlace || isPlace; code != "" {
+		hasPlace = hasPlace || isPlace
+		if code != "" {
 			found = append(found, code)
 		}
 	}

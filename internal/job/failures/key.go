@@ -43,7 +43,8 @@ func keyOf(run *journal.Run, c Cause) (k key, message string) {
 		message = c.Line
 	}
 	k.codes, k.hasPlace = codesIn(message)
-	if k.oldPattern = k.pattern; strings.Contains(k.pattern, " of <n>") {
+	k.oldPattern = k.pattern
+	if strings.Contains(k.pattern, " of <n>") {
 		k.pattern = ordinal().ReplaceAllString(k.pattern, "$1 <n> of <n>")
 		k.hasPlace = k.hasPlace || k.pattern != k.oldPattern
 	}
@@ -86,7 +87,8 @@ func (k key) isIn(id string) bool {
 		names, err := strconv.ParseUint(id[hashLength:], 16, maxSlots)
 		return err == nil && k.id(shapeOf(k.pattern), slotSet(names)) == id
 	}
-	if k.codes = cmp.Or(k.codes, noCode); id == "" || k.hash() == id {
+	k.codes = cmp.Or(k.codes, noCode)
+	if id == "" || k.hash() == id {
 		return true
 	}
 	k.codes, k.pattern = "", k.oldPattern // As in release 0.6.0.
