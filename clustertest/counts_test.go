@@ -31,9 +31,9 @@ type countingNode struct {
 	reader *sdkmetric.ManualReader
 }
 
-func startCounting(t *testing.T, c *clustertest.Cluster) countingNode {
+func startCounting(t *testing.T, c *clustertest.Cluster, kinds ...cluster.Kind) countingNode {
 	reader := sdkmetric.NewManualReader()
-	return countingNode{c.Start(cluster.Config{Name: "counting", MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))}), t, reader}
+	return countingNode{c.Start(cluster.Config{Name: "counting", Kinds: kinds, MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))}), t, reader}
 }
 
 // has checks the values of a kind that are not zero. They go by their outcomes, or else by their metrics.
@@ -114,6 +114,32 @@ func TestCounts_giveEachEndOneOutcome(t *testing.T) {
 		n.has("a", map[string]int64{"ok": 1, "error": 6, "snoozed": 1, "canceled": 1})
 		if got := endsOf(n.Node, "a"); got.Ended != 9 || got.Failed != 6 || got.Runs != 6 {
 			t.Errorf("the dashboard gets %+v, want 9 jobs, 6 failures and 6 attempts", got)
+		}
+	})
+}
+
+func TestCounts_includeEachCallOfAnEntityThatFailsToStart(t *testing.T) {
+	t.Parallel()
+	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		kind := func(name string, err error) cluster.Kind {
+			return cluster.Kind{Name: name, Allow: cluster.AllowAll, Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
+				time.Sleep(time.Second) // Calls share a start.
+				return nil, err
+			}}
+		}
+		n := startCounting(t, c, kind("room", errors.New("the database is down")), kind("full", cluster.ErrBusy))
+		other := c.Start(cluster.Config{Name: "other"})
+		var calls sync.WaitGroup
+		for _, from := range []*cluster.Node{n.Node, n.Node, other} {
+			for _, name := range []string{"room", "full"} {
+				calls.Go(func() { _, _ = countedJob.Call(t.Context(), from.Entity(name, "k"), "ok") })
+			}
+		}
+		calls.Wait()
+		n.has("room", map[string]int64{"error": 3})
+		n.has("full", nil)
+		if got, want := endsOf(n.Node, "entity:room"), (jobs.Counts{Ended: 3, Failed: 3}); got != want {
+			t.Errorf("the dashboard gets %+v, want %+v", got, want)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/mailbox"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
@@ -116,6 +117,15 @@ func (s *Child) count(err error, isRefused bool) {
 		function.Add(times)
 		s.trail.Series.Count(work.Succeeded, int64(ended-1))
 		s.trail.Series.Count(last, 1)
+	}
+}
+
+// CountFailure counts a job that has failed before it had a context. endpoint is empty if it is unknown.
+func (h *Host) CountFailure(series *observe.Series, actor, caller *identity.ActorID, endpoint string) {
+	h.localCalls.mu.Lock()
+	defer h.localCalls.mu.Unlock()
+	if h.localCalls.callers.Add(actor, caller, endpoint, 1, 1) != nil {
+		series.Count(work.Failed, 1)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/journal"
@@ -241,7 +242,9 @@ func (n *Node) Enter(a *Actor, endpoints []driver.Endpoint, above func(time.Dura
 	for _, e := range endpoints {
 		a.grace.Raise(e.Grace)
 	}
-	if a.series == nil {
+	if a.isService || actorname.HostedQueue(a.ID.Name) != "" {
+		a.series = n.Observer.Meter.SeriesOfOwn(a.ID.Name)
+	} else if a.series == nil {
 		a.series = n.Observer.Meter.SeriesOf(a.ID.Name)
 	}
 	if slices.ContainsFunc(endpoints, func(e driver.Endpoint) bool { return e.Name == spread.BacklogEndpoint }) { // It is a pool.

@@ -56,6 +56,11 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
+// CountFailedStart counts a job of caller that has failed because a could not start. endpoint is empty if it is unknown.
+func (n *Node) CountFailedStart(a *Actor, caller *identity.ActorID, endpoint string) {
+	n.CountFailure(a.series, &a.ID, caller, endpoint)
+}
+
 // oldest describes the limit oldest endpoints that run here, and counts all. The journal calls it when it is asked what
 // runs on the node.
 func (n *Node) oldest(limit int) (oldest []journal.Event, total int) {

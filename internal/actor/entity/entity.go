@@ -145,6 +145,8 @@ func (e *entity) begin(s *start) answer {
 	if err = e.end(isEntered); err == nil {
 		err = e.cancelOf(cause)
 	}
+	_, isCancel := fault.Cancellation(err)
+	s.hasFailed.Store(!isCancel && !errors.Is(err, fault.ErrBusy) && !errors.Is(err, fault.ErrDraining))
 	return h.failure(a.ID, err)
 }
 

@@ -165,6 +165,13 @@ func (h *Host) provide(ctx context.Context, caller identity.ActorID, r *Route, w
 		h.alive.Go(func() { e.run(s) })
 	}
 	a, err = s.await(ctx, e, chain)
+	if a.Verdict == failed && s.hasFailed.Load() { // The call ends with this answer, and reaches no endpoint that would count it.
+		endpoint := ""
+		if len(wants) == 1 {
+			endpoint = wants[0]
+		}
+		h.node.CountFailedStart(e.actor, &caller, endpoint)
+	}
 	if a.Verdict == unfit && !slices.Equal(wants, s.wants) { // This caller follows the first one to the next host.
 		a.Verdict = unable
 	}

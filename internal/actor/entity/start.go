@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -29,6 +30,8 @@ type start struct {
 	canceled chan struct{} // Closed if the nursery is canceled first.
 	done     chan struct{}
 	answer   answer // Set before done is closed.
+
+	hasFailed atomic.Bool // The answer is a failure, and neither a refusal nor a cancel.
 
 	mu      sync.Mutex // Guards waiters.
 	waiters []string   // The chains of the callers that have one.

@@ -55,6 +55,8 @@ type meter struct {
 // These limit the number of values of attributes that the program chooses. Further values are counted as
 // "_OTHER". With seven outcomes that makes a thousand series, half of what the SDK keeps.
 const (
+	// Limit (history): Names of actors and kinds of entities in the metrics of a node: {}, and as many for topics and
+	// Tandem's own actors. Further ones count as `_OTHER` until the node restarts.
 	maxKinds  = 48
 	maxErrors = 16
 )

@@ -71,3 +71,14 @@ func TestSeriesBeside_takesNoSeriesFromAnActor(t *testing.T) {
 		t.Errorf("there are %d series", len(m.series))
 	}
 }
+
+func TestSeriesOfOwn_takesTheRoomOfActorsLast(t *testing.T) {
+	t.Parallel()
+	m := &meter{series: make(map[string]*Series), kinds: make(map[string]bool)}
+	for i := range maxKinds + 1 {
+		name := fmt.Sprint("service-", i)
+		if s := m.SeriesOfOwn(name); s != m.series[name] || len(m.kinds) != i/maxKinds {
+			t.Errorf("%s has the series %v, and actors have lost the room for %d", name, s.attrs, len(m.kinds))
+		}
+	}
+}

@@ -73,6 +73,14 @@ func (m *meter) SeriesOf(kind string) *Series { return m.seriesOf(kind, true) }
 // take no series from an actor.
 func (m *meter) SeriesBeside(name string) *Series { return m.seriesOf(name, false) }
 
+// SeriesOfOwn is SeriesOf for an actor of Tandem itself. It takes the room of a user's actor only if there is no other.
+func (m *meter) SeriesOfOwn(name string) *Series {
+	if s := m.SeriesBeside(name); s == nil || s.attrs[0].Value.AsString() == name {
+		return s
+	}
+	return m.SeriesOf(name)
+}
+
 func (m *meter) seriesOf(name string, isActor bool) *Series {
 	if m == nil {
 		return nil

@@ -18,7 +18,7 @@ const (
 	unknown     = "-" // Stands for a figure in that table.
 )
 
-// workLines returns a table of the names that have had work, the busiest first.
+// workLines returns a table of the names that have or may have had work, the busiest first.
 func (s *snapshot) workLines() []string {
 	if s.workErr != nil {
 		return []string{"THE COUNTS OF WORK ARE UNKNOWN: " + failure(s.workErr).Error()}
@@ -30,7 +30,9 @@ func (s *snapshot) workLines() []string {
 		return *p.LastHour.Ended
 	}
 	// Registrars of earlier releases send no type, and know too little of Go actors.
-	isIdle := func(p httpapi.NamedPool) bool { return p.Type == "" || int64(p.Running+p.Waiting)+ended(p) == 0 }
+	isIdle := func(p httpapi.NamedPool) bool {
+		return p.Type == "" || !p.Uncounted && int64(p.Running+p.Waiting)+ended(p) == 0
+	}
 	busy := slices.DeleteFunc(slices.Clone(s.work.Pools), isIdle)
 	if len(busy) == 0 {
 		return nil
@@ -68,6 +70,10 @@ func workRow(p *httpapi.NamedPool) []string {
 	if p.Type == httpapi.TypeTopic || p.Uncounted {
 		running = unknown
 	}
+	waiting := strconv.Itoa(p.Waiting)
+	if p.Uncounted && p.Waiting == 0 { // Only the queue is known to be empty.
+		waiting = unknown
+	}
 	minute, hour := cmp.Or(p.LastMinute, new(httpapi.JobCounts)), cmp.Or(p.LastHour, new(httpapi.JobCounts))
 	if hour.MeanSeconds != nil {
 		took := time.Duration(*hour.MeanSeconds * float64(time.Second)).Round(time.Microsecond)
@@ -79,5 +85,5 @@ func workRow(p *httpapi.NamedPool) []string {
 	if p.Partial {
 		mean += "  (a node does not count, so these may be too low)"
 	}
-	return []string{name, p.Type, running, strconv.Itoa(p.Waiting), figure(minute.Ended), figure(hour.Ended), figure(hour.Failed), mean}
+	return []string{name, p.Type, running, waiting, figure(minute.Ended), figure(hour.Ended), figure(hour.Failed), mean}
 }

@@ -12,6 +12,7 @@
 package failures
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -57,7 +58,7 @@ func matches(want, got string) bool { return want == "" || want == got }
 
 // selects applies the filters that also narrow the totals: all but those of the machine and the group.
 func (f *Filter) selects(name Name, schedule string) bool {
-	return matches(f.Pool, name.Pool) && matches(f.Function, name.Function) && matches(f.Schedule, schedule)
+	return name.IsOf(f.Pool) && matches(f.Function, name.Function) && matches(f.Schedule, schedule)
 }
 
 // A Name identifies a function.
@@ -73,6 +74,16 @@ func NameOf(actor, endpoint string) Name {
 	}
 	// The endpoint of a program has a suffix that users do not type.
 	return Name{actor, strings.TrimSuffix(endpoint, spread.ProgramSuffix)}
+}
+
+// IsOf reports whether a filter for that pool, which may be empty, selects n. A kind may also be spelled entity:KIND, as in
+// tandem top, or kind:KIND, as in /v1/pools.
+func (n Name) IsOf(pool string) bool {
+	if matches(pool, n.Pool) {
+		return true
+	}
+	kind, key, ok := actorname.Parse(cmp.Or(actorname.HostedQueue(pool), pool) + ":")
+	return ok && key == "" && kind == n.Pool
 }
 
 // Path returns POOL/FUNCTION.

@@ -47,7 +47,7 @@ func (f *runFilter) hasNames(run *journal.Run) bool {
 	is := func(want, got string) bool { return want == "" || want == got }
 	// An entity is the actor for one key of a pool, and its name contains that of the pool.
 	name := failures.NameOf(run.Actor.Name, run.Endpoint)
-	if !is(f.pool, run.Actor.Name) && f.pool != name.Pool || !is(f.function, name.Function) {
+	if !is(f.pool, run.Actor.Name) && !name.IsOf(f.pool) || !is(f.function, name.Function) {
 		return false
 	}
 	return is(f.node, run.Actor.Node.Name) && is(f.schedule, run.Schedule) && is(f.group, run.Group)

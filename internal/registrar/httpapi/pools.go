@@ -44,7 +44,7 @@ type NamedPool struct {
 	Running     int            `json:"running" doc:"Jobs and runs that have a worker, or whose handler runs. If uncounted is set, only the runs from the queue that nodes have."`
 	WaitSeconds *float64       `json:"wait_seconds,omitempty" doc:"How long the oldest of them has waited, or 0 if none waits. Absent if it is unknown, as for a topic."`
 	Down        int            `json:"down,omitempty" doc:"How many of the pools have no working worker, or cannot store the files of jobs."`
-	Partial     bool           `json:"partial,omitempty" doc:"A node with that name is silent or does not count its work, so the numbers may be too low."`
+	Partial     bool           `json:"partial,omitempty" doc:"A node with that name is silent or does not count its work, or had no room to count it in the last hour, so the numbers may be too low."`
 	Uncounted   bool           `json:"uncounted,omitempty" doc:"That holds for all of its nodes, so only its queued runs are known."`
 	LastMinute  *JobCounts     `json:"last_minute,omitempty" doc:"The sum of the samples of the last minute. Absent if none has counts."`
 	LastHour    *JobCounts     `json:"last_hour,omitempty" doc:"The same for the last hour."`
@@ -139,6 +139,8 @@ type poolReport struct {
 	asked    string              // The name that is listed even if it has had no work.
 	silent   []identity.NodeID
 	missing  []string // The names of the pools that the silent nodes have had.
+	kept     []string // Further names that are listed although no node may have reported them.
+	missed   []string // The names for whose counts a node has no room.
 	queue    queue.Status
 	queueErr error
 }
@@ -154,7 +156,7 @@ func (s *poolReport) byName(now time.Time) []NamedPool {
 		queues[actorname.Consumer(q.Actor)] = &q
 	}
 	missing := slices.Sorted(slices.Values(s.missing))
-	names := slices.Concat(missing, slices.Collect(maps.Keys(pools)), slices.Collect(maps.Keys(queues)))
+	names := slices.Concat(missing, s.kept, slices.Collect(maps.Keys(pools)), slices.Collect(maps.Keys(queues)))
 	others := make(map[string][]journal.PoolLoad)
 	for _, o := range s.others {
 		others[o.Actor.Name] = append(others[o.Actor.Name], o)

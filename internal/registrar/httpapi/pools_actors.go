@@ -64,8 +64,33 @@ func (s *poolReport) addPresence(h *poolHost, hasAnswered bool, actors *work.Act
 			p.counted++
 		} else {
 			p.uncounted++
+			if actors != nil {
+				s.missed = append(s.missed, name)
+			}
 		}
 		p.isGo = p.isGo || h.hasEverAnswered && !isPool
+		s.presence[name] = p
+	}
+}
+
+// addSilent keeps the names in the list that the silent node h has last reported beside its pools.
+func (s *poolReport) addSilent(h *poolHost) {
+	s.kept = append(s.kept, h.others...)
+	for _, name := range h.others {
+		if !h.registered[name] { // Otherwise addPresence counts the node.
+			p := s.presence[name]
+			p.uncounted++
+			s.presence[name] = p
+		}
+	}
+}
+
+// addRecent keeps names of Go code in the list. A node with many names soon forgets the idle ones.
+func (s *poolReport) addRecent(names []string) {
+	s.kept = append(s.kept, names...)
+	for _, name := range names {
+		p := s.presence[name]
+		p.isGo = true
 		s.presence[name] = p
 	}
 }

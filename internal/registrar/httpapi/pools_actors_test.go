@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -70,6 +72,60 @@ func TestPoolWatch_showsGoWorkAndNoFigureThatIsUnknown(t *testing.T) {
 			if got := f.shown(name); got != want {
 				t.Errorf("%s:\n got %s\nwant %s", name, got, want)
 			}
+		}
+	})
+}
+
+// withJobs returns the report of a name with so many jobs, which have all failed.
+func withJobs(name string, n int64) work.Actor {
+	ends := []work.Ends{{Endpoint: "f", Counts: work.Counts{Ended: n, Failed: n}}}
+	return work.Actor{Name: name, Work: work.Pool{CountID: identity.New(), Ends: ends}}
+}
+
+// lists reports whether the list of all names has that one.
+func (f *fleet) lists(name string) bool {
+	return slices.ContainsFunc(f.watch.collect("", f.glance).byName(time.Now()), func(p NamedPool) bool { return p.Name == name })
+}
+
+func TestPoolWatch_remembersForAnHourWhatACrowdedNodeHasCountedAndMissed(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		report := func(a work.Actors) {
+			f.change(func() { f.reports = map[string]*work.Actors{"n": &a} })
+			time.Sleep(2 * sampleEvery)
+		}
+		f.spawn("n", "pay")
+		f.spawn("n", "late")
+		pay := withJobs("pay", 10)
+		report(work.Actors{All: []work.Actor{pay, {Name: "late", Running: 1}}})
+		report(work.Actors{All: []work.Actor{pay}, IsPartial: true})
+		report(work.Actors{})
+		time.Sleep(sampleAge / 2)
+		for name, want := range map[string]string{
+			"pay":  "actor: 0 run, 0 wait for 0, ended 10/10, partial false, uncounted false",
+			"late": "actor: 0 run, 0 wait for 0, ended -, partial true, uncounted false",
+		} {
+			if got := f.shown(name); got != want || !f.lists(name) {
+				t.Errorf("%s, listed %t:\n got %s\nwant %s", name, f.lists(name), got, want)
+			}
+		}
+		time.Sleep(sampleAge)
+		if got := f.shown("late"); f.lists("pay") || strings.Contains(got, "partial true") {
+			t.Errorf("after an hour, pay is listed: %t, and late is %s", f.lists("pay"), got)
+		}
+	})
+}
+
+func TestPoolWatch_keepsTheNamesOfASilentNode(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *fleet) {
+		f.change(func() {
+			f.reports = map[string]*work.Actors{"n": {All: []work.Actor{{Name: "entity:room", Running: 1}}}}
+		})
+		f.spawn("n", "kind:room")
+		before := f.lists("kind:room")
+		f.change(func() { f.isFrozen["n"] = true })
+		want := "entity: 0 run, 0 wait for 0, ended -, partial true, uncounted true"
+		if after, got := f.lists("kind:room"), f.shown("kind:room"); !before || !after || got != want {
+			t.Errorf("listed before %t, and after %t:\n got %s\nwant %s", before, after, got, want)
 		}
 	})
 }

@@ -38,6 +38,7 @@ type nameSeries struct {
 	points []point // The oldest first. There is at least one.
 	usedAt int64   // The time of the last point with any job, or 0.
 	isPool bool    // It has been the name of a pool.
+	isGo   bool    // It has been that of Go actors, entities or a topic.
 }
 
 // A point is a PoolSample in less room.
@@ -162,6 +163,16 @@ func (s *poolSeries) sumSince(name string, after time.Time) *JobCounts {
 	return new(jobCountsOf(sum))
 }
 
+// recentGoNames returns the names that have had jobs in the last hour, and never a pool.
+func (s *poolSeries) recentGoNames(now time.Time) (names []string) {
+	for name, n := range s.names {
+		if n.isGo && !n.isPool && n.usedAt > now.Add(-sampleAge).Unix() {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // functionsOf returns the jobs of the last hour for each endpoint of pool, sorted by name. Current endpoints without
 // jobs are included. Counts without an endpoint are totals of the whole pool, and are left out. They may hide
 // the jobs of an endpoint that seems to have had none, so that gets no figures.
@@ -214,6 +225,7 @@ func (n *nameSeries) add(now time.Time, pool *NamedPool) {
 		p.waitMS = toInt32(*pool.WaitSeconds * 1000)
 	}
 	n.isPool = n.isPool || pool.Type == TypePool
+	n.isGo = n.isGo || pool.Type != "" && pool.Type != TypePool
 	// If there are too many names, the one with the oldest usedAt is dropped.
 	if pool.hasJobs() {
 		n.usedAt = p.at

@@ -35,6 +35,7 @@ type poolWatch struct {
 	hosts   map[identity.UUID]*poolHost
 	answers map[string]*sharedPools // By the name that was asked for.
 	series  poolSeries
+	missed  missedNames
 }
 
 // A poolHost is a node that has actors.
@@ -70,7 +71,7 @@ type sharedPools struct {
 }
 
 func newPoolWatch(cfg *Config) *poolWatch {
-	w := &poolWatch{cfg: cfg, hosts: make(map[identity.UUID]*poolHost), answers: make(map[string]*sharedPools)}
+	w := &poolWatch{cfg: cfg, hosts: make(map[identity.UUID]*poolHost), answers: make(map[string]*sharedPools), missed: make(missedNames)}
 	w.ctx, w.stop = context.WithCancel(context.Background())
 	return w
 }
@@ -107,6 +108,7 @@ func (w *poolWatch) sample() {
 		}
 		w.mu.Lock()
 		w.series.add(now, samples)
+		w.missed.expire(now)
 		w.mu.Unlock()
 	}
 }
@@ -167,9 +169,20 @@ func (w *poolWatch) withSums(pools []NamedPool) []NamedPool {
 	pools = slices.Clone(pools)
 	for i := range pools {
 		p := &pools[i]
-		p.LastMinute, p.LastHour = w.series.sumSince(p.Name, now.Add(-time.Minute)), w.series.sumSince(p.Name, now.Add(-sampleAge))
+		p.LastMinute, p.LastHour = w.sumSince(p, now.Add(-time.Minute)), w.sumSince(p, now.Add(-sampleAge))
+		p.Partial = p.Partial || w.missed.has(p, now.Add(-sampleAge))
 	}
 	return pools
+}
+
+// sumSince returns the jobs of p after a time, or nil if they are unknown. A sum of zero says nothing if jobs may have been
+// missed. mu is held.
+func (w *poolWatch) sumSince(p *NamedPool, after time.Time) *JobCounts {
+	sum := w.series.sumSince(p.Name, after)
+	if sum != nil && *sum.Ended == 0 && w.missed.has(p, after) {
+		return nil
+	}
+	return sum
 }
 
 // collect concurrently reads the state of the queue with look, and polls the nodes that may have a pool of that name,
@@ -216,6 +229,7 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 		// The pools that a silent node reported last are missing from this report.
 		if !hasAnswered[i] {
 			report.silent, report.missing = append(report.silent, nodes[i].Node), append(report.missing, h.names...)
+			report.addSilent(h)
 			continue
 		}
 		h.isSettled, h.names = h.isSettled || begun.Sub(h.changed) >= settleTime, nil
@@ -231,6 +245,8 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 	for _, h := range unheard {
 		report.addPresence(h, false, nil)
 	}
+	report.addRecent(w.series.recentGoNames(begun))
+	w.missed.add(begun, report.missed)
 	return report
 }
 

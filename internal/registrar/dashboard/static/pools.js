@@ -18,6 +18,9 @@ export const known = (n, format = number) => (n === undefined || n === false ? '
 // runningOf returns how many jobs run, or false if that is unknown or has no meaning.
 export const runningOf = (pool) => !pool.uncounted && pool.type !== 'topic' && pool.running;
 
+// waitingOf returns how many jobs wait, or false if all that is known is that the queue has none.
+export const waitingOf = (pool) => (!pool.uncounted || pool.waiting > 0) && pool.waiting;
+
 // took returns the duration of jobs, which may be far below a millisecond.
 export function took(s) {
   if (s === 0) return '<1 µs';
@@ -77,7 +80,7 @@ export function poolTable(pools, plot) {
       el('span', { className: 'progress' }, el('i', { data: { state: 'running' }, style: { width: `${(100 * (pool.busy ?? 0)) / pool.workers}%` } })),
       el('span', { className: 'note' }, `${number(pool.busy)} of ${number(pool.workers)}`),
     ],
-    figure(runningOf(pool), 'running'), figure(pool.waiting, 'waiting'), longestWait(pool),
+    figure(runningOf(pool), 'running'), figure(waitingOf(pool), 'waiting'), longestWait(pool),
     figure(pool.last_hour?.ended, 'ended'), figure(pool.last_hour?.failed, 'failed'), plot?.(pool),
   ]);
 }

@@ -7,7 +7,7 @@ import { explain } from '../explain.js';
 import { Live, since } from '../live.js';
 import { button, card, copyLink, figures, heading, link, note, table, warning } from '../parts.js';
 import { plot } from '../plot.js';
-import { isGo, known, longestWait, poolLink, runningOf, took, troubles, warnings } from '../pools.js';
+import { isGo, known, longestWait, poolLink, runningOf, took, troubles, waitingOf, warnings } from '../pools.js';
 import { functionOf, showRuns } from '../runs.js';
 import { bytes, count, duration, isTopic, number, poolName, poolOf, short } from '../text.js';
 
@@ -68,7 +68,7 @@ function aboutPool(pool) {
   return [
     isGo(pool) && el('p', { id: 'type', className: 'note' }, abouts[pool.type]),
     figures(pool.nodes?.length > 0 && ['busy', `${number(pool.busy)} of ${number(pool.workers)}`, 'workers busy'], !isOfTopic && ['running', known(runningOf(pool)), 'running'],
-      ['waiting', number(pool.waiting), pool.uncounted ? 'waiting in the queue' : 'waiting'], pool.queue?.later > 0 && ['later', number(pool.queue.later), 'not due'],
+      ['waiting', known(waitingOf(pool)), pool.uncounted && pool.waiting > 0 ? 'waiting in the queue' : 'waiting'], pool.queue?.later > 0 && ['later', number(pool.queue.later), 'not due'],
       pool.wait_seconds > 0 && ['longest', longestWait(pool), 'longest wait'], ...sums(pool.last_hour, words)),
     blocked(pool.queue),
     el('div', { className: 'halves', data: { key: 'plots' } }, rates(history, words),
