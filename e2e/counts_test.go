@@ -236,7 +236,7 @@ func (c *counted) giveKnownWork(name string) {
 			c.Fatalf("%s ends a job %q with %v", name, how, err)
 		}
 	}
-	for _, how := range strings.Fields("ok ok ok fail ok ok ok fail") {
+	for how := range strings.FieldsSeq("ok ok ok fail ok ok ok fail") {
 		_, err := toldJob.Call(ctx, actor, how)
 		ends(how, err)
 	}
