@@ -87,7 +87,7 @@ func TestOutcomes_onlyFailuresLookLikeFailures(t *testing.T) {
 		}
 	}
 	slices.Sort(failed)
-	if got, want := strings.Join(slices.Compact(failed), " "), "bad/run py/detached py/die py/missing py/queued py/quick py/slow"; got != want {
+	if got, want := strings.Join(slices.Compact(failed), " "), "bad/run py/_OTHER py/detached py/die py/queued py/quick py/slow"; got != want {
 		t.Errorf("spans with an error: %s, want %s", got, want)
 	}
 }
