@@ -61,3 +61,32 @@ func TestTable_makesRoomAfterManyNamesAndKeepsPools(t *testing.T) {
 		t.Errorf("the last job of a closed pool shows as %v", ends)
 	}
 }
+
+func TestTable_countsAGoActorThatHasTheNameOfAClosedPool(t *testing.T) {
+	t.Parallel()
+	var table Table
+	now := time.Unix(1e9, 0)
+	table.Tick(now)
+	table.AddPool("mail")
+	table.Add(named("mail"), named("ann"), "send", 5, 0)
+	table.RemovePool("mail")
+	pass(&table, &now, 2*crowdedIdle)
+	table.Add(named("mail"), named("ann"), "send", 1, 0)
+	ends, _ := table.Ends()
+	if got := ends["mail"].Ends; len(got) != 1 || got[0].Ended != 1 {
+		t.Errorf("got %v, want only the job of the Go actor", got)
+	}
+}
+
+func TestTable_keepsTheRowOfACallerWhenOthersFindNoRoom(t *testing.T) {
+	t.Parallel()
+	var g generation
+	first := key{"mail", "ann", "send"}
+	row := g.row(first)
+	for i := range maxRowsOfActor {
+		g.row(key{"mail", strconv.Itoa(i), "send"})
+	}
+	if got := g.row(first); got != row {
+		t.Errorf("the calls of ann count in %+v, want her own row", got)
+	}
+}
