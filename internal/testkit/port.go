@@ -12,8 +12,8 @@ import (
 
 // The range of FreePort. As many ports after it serve as claims.
 // All stay below 20,000, where embedded servers choose theirs. A claim there could take the port
-// of a server that restarts.
-const firstPort, ports = 10_000, 5_000
+// of a server that restarts. Browsers refuse to connect to some ports, of which 10,080 is the highest.
+const firstPort, ports = 10_100, 4_900
 
 // tried holds the ports that FreePort has already considered.
 var tried sync.Map
