@@ -70,6 +70,9 @@ func serve(t *testing.T, first *served) *served {
 		return s.Run(ctx, cfg)
 	}).Cluster()
 	s.token = s.mint(t, enroll.Token{Kind: enroll.Join})
+	if first != nil { // A server tells the others of itself in the background.
+		testkit.Eventually(t, "the first server lists the second", func() bool { return len(first.service.List().Names) == 2 })
+	}
 	return s
 }
 
@@ -104,7 +107,7 @@ func (s *served) forward(t *testing.T, host string, port int) string {
 // joinGo starts a Go node with an actor of its own name.
 func joinGo(t *testing.T, cfg cluster.Config) *cluster.Node {
 	t.Helper()
-	n, err := cluster.Start(t.Context(), cfg)
+	n, err := cluster.Start(testkit.Soon(t), cfg)
 	succeed(t, err)
 	t.Cleanup(func() { _ = n.Close() })
 	spawnEcho(t, n)
@@ -182,7 +185,7 @@ func TestGoNode_isToldWhyItCannotJoin(t *testing.T) {
 		"foreign keys at NATS": {cluster.Config{Join: "nats://" + s.self.At(s.self.NATS), Keys: otherKeys}, "check address"},
 	} {
 		c.cfg.Join = cmp.Or(c.cfg.Join, "https://"+s.addr)
-		if _, err := cluster.Start(t.Context(), c.cfg); !errors.Is(err, cluster.ErrDenied) || !strings.Contains(err.Error(), c.hint) {
+		if _, err := cluster.Start(testkit.Soon(t), c.cfg); !errors.Is(err, cluster.ErrDenied) || !strings.Contains(err.Error(), c.hint) {
 			t.Errorf("%s: got %v, want ErrDenied with %q", name, err, c.hint)
 		}
 	}
@@ -249,7 +252,7 @@ func TestGoNode_endsWhenItsMachineIsRemoved(t *testing.T) {
 		succeed(t, err)
 	}
 	testkit.Eventually(t, "the end of the actors", func() bool { return bare.Stats().Actors == 0 })
-	_, restart := cluster.Start(t.Context(), cfg)
+	_, restart := cluster.Start(testkit.Soon(t), cfg)
 	for _, err := range []error{bare.Err(), restart, testkit.Receive(t, "the end of the managed node", ended)} {
 		if !errors.Is(err, cluster.ErrDenied) || !strings.Contains(err.Error(), "by ann") {
 			t.Errorf("got %v, want ErrDenied with the author of the removal", err)
