@@ -57,7 +57,7 @@ func (r *registrar) parts() (parts []part) {
 		parts = append(parts, part{"membership", r.ring.Close})
 	}
 	if r.bus != nil {
-		parts = append(parts, part{"nats connection", r.closeBus})
+		parts = append(parts, part{"nats connection", func(ctx context.Context) error { return r.closeBus(ctx, r.bus) }})
 	}
 	if r.broker != nil {
 		parts = append(parts, part{"nats server", func(ctx context.Context) error { r.broker.Drain(ctx); return r.broker.Close() }})
@@ -108,18 +108,24 @@ func (r *registrar) closeService(ctx context.Context) error {
 		// The file may now be handed over to a successor.
 		r.isHistoryClosed.Store(true)
 	}
-	return errors.Join(err, r.data.Close())
+	return errors.Join(err, r.closeBus(ctx, r.data))
 }
 
-// closeBus closes the connection to NATS. Close alone waits only a second for the last messages to arrive. An embedded
+// A flushCloser is what closeBus needs of a bus.
+type flushCloser interface {
+	Flush(ctx context.Context) error
+	Close() error
+}
+
+// closeBus closes a connection to NATS. Close alone waits only a second for the last messages to arrive. An embedded
 // server (r.broker) is known to be alive, even if the process is slow, so closeBus first flushes to it for as long as
 // ctx allows.
-func (r *registrar) closeBus(ctx context.Context) error {
-	if r.broker != nil && r.bus.Flush(ctx) == nil {
-		_ = r.bus.Close() // It fails only if it cannot flush, and nothing is left to flush.
+func (r *registrar) closeBus(ctx context.Context, bus flushCloser) error {
+	if r.broker != nil && bus.Flush(ctx) == nil {
+		_ = bus.Close() // It fails only if it cannot flush, and nothing is left to flush.
 		return nil
 	}
-	return r.bus.Close()
+	return bus.Close()
 }
 
 // stopParts ends parts, one after the other. When the grace is over, or abort is closed, they have to
