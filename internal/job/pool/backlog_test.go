@@ -39,9 +39,8 @@ func TestBacklog_waitsForEveryPool(t *testing.T) {
 		if i == 0 {
 			ctx = one
 		}
-		wg.Go(func() { _ = c.run(ctx, fmt.Sprintf("touch %d; exec sleep 600", i)) })
+		c.occupy(ctx, &wg, fmt.Sprintf("touch %d; exec sleep 600", i))
 	}
-	c.await("all workers are busy", func() bool { return c.files() == pools })
 	done := make(chan error, 1)
 	wg.Go(func() { done <- c.run(t.Context(), "true") })
 	c.await("the job has an item at each pool, and counts at one", func() bool {

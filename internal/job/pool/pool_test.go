@@ -24,7 +24,7 @@ import (
 )
 
 // patience bounds every wait of the tests. It says nothing about speed.
-const patience = time.Minute
+const patience = testkit.Timeout
 
 // pollEvery is the pause of a test between two looks at what it waits for.
 const pollEvery = 5 * time.Millisecond

@@ -80,6 +80,16 @@ func (c *crowd) run(ctx context.Context, script string) error {
 	})
 }
 
+// occupy starts a script that creates a file, and returns when it has done so. Tests fill their workers in this way,
+// one after the other. Of jobs that come together, two may end up at one pool, if the machine stalls for so long that
+// the pool no longer holds its worker for the first.
+func (c *crowd) occupy(ctx context.Context, wg *sync.WaitGroup, script string) {
+	c.Helper()
+	before := c.files()
+	wg.Go(func() { _ = c.run(ctx, script) })
+	c.await("the job runs", func() bool { return c.files() > before })
+}
+
 // stop ends the jobs that wait for a file of that name.
 func (c *crowd) stop() {
 	if err := os.WriteFile(filepath.Join(c.dir, "stop"), nil, 0o600); err != nil {
@@ -148,8 +158,8 @@ func TestQueue_waitingJobs(t *testing.T) {
 				t.Error(err)
 			}
 		})
+		c.await("it runs", func() bool { return c.files() > i })
 	}
-	c.await("both run", func() bool { return c.files() == 2 })
 	waiting := func(want int) func() bool {
 		return func() bool {
 			for _, p := range c.pools {
@@ -206,9 +216,8 @@ func TestQueue_poolsEnd(t *testing.T) {
 	defer wg.Wait()
 	defer c.stop()
 	for i := range 3 {
-		wg.Go(func() { _ = c.run(t.Context(), fmt.Sprintf("touch %d; until [ -e stop ]; do sleep 0.05; done", i)) })
+		c.occupy(t.Context(), &wg, hold(i))
 	}
-	c.await("all run", func() bool { return c.files() == 3 })
 	waits := make(chan error, 1)
 	wg.Go(func() { waits <- c.run(t.Context(), "touch never") })
 	queued := func(pool, want int) func() bool {
