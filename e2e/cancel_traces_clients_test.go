@@ -178,7 +178,7 @@ func cancelByGoNode(o *runCluster, sink *otlpsink.Sink) func(*tracedCancel) {
 	exporter, err := otlptracehttp.New(o.Context(), otlptracehttp.WithEndpointURL(sink.URL()+"/v1/traces"))
 	o.check(err)
 	traces := sdktrace.NewTracerProvider(sdktrace.WithSyncer(exporter))
-	n, err := cluster.Start(soon(o.T), cluster.Config{Name: "alice", Owner: "alice", Join: o.registrar.NATS, Keys: o.path("keys"), TracerProvider: traces})
+	n, err := cluster.Start(soon(o.T), cluster.Config{Name: "alice", Owner: "alice", LinkTimeout: linkTimeout(), Join: o.registrar.NATS, Keys: o.path("keys"), TracerProvider: traces})
 	o.check(err)
 	o.Cleanup(func() { _ = errors.Join(n.Close(), traces.Shutdown(context.Background())) })
 	return func(c *tracedCancel) {

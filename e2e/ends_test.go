@@ -100,7 +100,7 @@ var workerKinds = []workerKind{
 func TestEnds_R19_followFromTheCauseWhateverTheWorkerDoes(t *testing.T) {
 	t.Parallel()
 	r := serve(t)
-	env := []string{"TANDEM_CLUSTER=" + r.NATS, "REGISTRAR_ADDR=" + r.HTTP, patientLinks}
+	env := []string{"TANDEM_CLUSTER=" + r.NATS, "REGISTRAR_ADDR=" + r.HTTP}
 	gateway := start(t, env, "node", "run", "--http", anyPort).prints(1, `"url":"(http://[^"]+)"`)[1]
 	testkit.Eventually(t, "a ready gateway", func() bool { return isReady(gateway) })
 	// The kinds take turns, because each has many processes.

@@ -69,7 +69,7 @@ func (o *runCluster) entrances() []entrance {
 		{"SIGTERM, a run", "carol", "got signal terminated", signal(syscall.SIGTERM, "--unattended", "1h")},
 		{"a closed terminal, a run", "work", "nobody was attached for 4s", signal(syscall.SIGHUP, "--unattended", "4s")},
 		{"Go", "billing", "no credit", o.by(func(id string) {
-			n, err := cluster.Start(soon(o.T), cluster.Config{Name: "billing", Join: o.registrar.NATS, Keys: o.path("keys")})
+			n, err := cluster.Start(soon(o.T), cluster.Config{Name: "billing", LinkTimeout: linkTimeout(), Join: o.registrar.NATS, Keys: o.path("keys")})
 			o.check(err)
 			defer n.Close()
 			_, err = n.CancelID(soon(o.T), id, errors.New("no credit"))

@@ -252,7 +252,7 @@ func TestLongIDs_workInEveryWayToCancelAndExplain(t *testing.T) {
 	agents := *o
 	agents.write("tools.yaml", "tools: {wide: {description: Runs a script., detach: true}}")
 	agents.openGate("agents")
-	host, err := cluster.Start(soon(t), cluster.Config{Name: "host", Join: o.registrar.NATS, Keys: o.path("keys")})
+	host, err := cluster.Start(soon(t), cluster.Config{Name: "host", LinkTimeout: linkTimeout(), Join: o.registrar.NATS, Keys: o.path("keys")})
 	o.check(err)
 	t.Cleanup(func() { _ = host.Close() })
 	var cells atomic.Int32

@@ -29,7 +29,14 @@ import (
 // join starts a node of the test's own in the cluster.
 func (l *local) join(name string) *cluster.Node {
 	l.t.Helper()
-	n, err := cluster.Start(soon(l.t), cluster.Config{Name: name, Join: l.nats})
+	return l.joinWith(cluster.Config{Name: name, LinkTimeout: linkTimeout()})
+}
+
+// joinWith is join with any settings.
+func (l *local) joinWith(cfg cluster.Config) *cluster.Node {
+	l.t.Helper()
+	cfg.Join = l.nats
+	n, err := cluster.Start(soon(l.t), cfg)
 	if err != nil {
 		l.t.Fatal(err)
 	}

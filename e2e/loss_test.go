@@ -60,9 +60,9 @@ func TestLoss_H02_H03_H04_H05_H06_peerProcess(t *testing.T) {
 	for name, sig := range strikes {
 		t.Run(name, func(t *testing.T) {
 			l := startLocal(t)
-			p := start(t, nil, "peer", "--join", l.nats, "--name", "node-of-sleeper", "--actor", "sleeper")
+			p := start(t, []string{usualLinks}, "peer", "--join", l.nats, "--name", "node-of-sleeper", "--actor", "sleeper")
 			p.prints(1, `"ready"`)
-			root := l.join("root")
+			root := l.joinWith(cluster.Config{Name: "root"})
 			sleeper, err := root.Find(soon(t), "sleeper")
 			if err != nil {
 				t.Fatal(err)
@@ -157,8 +157,8 @@ func TestLoss_H07_H08_H09_openerProcess(t *testing.T) {
 	for name, sig := range strikes {
 		t.Run(name, func(t *testing.T) {
 			l := startLocal(t)
-			peers := startPeers(l, nil)
-			root := l.join("root")
+			peers := startPeers(l, []string{usualLinks})
+			root := l.joinWith(cluster.Config{Name: "root"})
 			sleeper, err := root.Find(soon(t), "sleeper")
 			if err != nil {
 				t.Fatal(err)

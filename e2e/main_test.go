@@ -25,6 +25,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
+	"github.com/tandem-actors/tandem/internal/user/nodeenv"
 )
 
 // testTimeout bounds the waits for what must happen. It says nothing about speed.
@@ -36,9 +37,18 @@ const stepTimeout = 30 * time.Second
 // These say how many tests run side by side. Most of them wait most of the time, but a long trial has many processes.
 const testsAtOnce, trialsAtOnce = 8, 5
 
-// patientLinks is a variable for the nodes of a test that moves much data and loses no node. A busy machine can delay
-// their heartbeats by more than the default allows.
-const patientLinks = "TANDEM_LIMITS_LINK_TIMEOUT=30s"
+// A busy machine can delay heartbeats by more than the default link timeout allows. So all processes get patientLinks,
+// except in the long trials, which are about faults. A test that waits for the loss of a link asks for usualLinks.
+const (
+	patientLinks = "TANDEM_LIMITS_LINK_TIMEOUT=30s"
+	usualLinks   = "TANDEM_LIMITS_LINK_TIMEOUT="
+)
+
+// linkTimeout returns the link timeout for a node in this process, which is that of the other processes.
+func linkTimeout() time.Duration {
+	settings, _ := nodeenv.Read() // The commands report a wrong variable.
+	return settings.LinkTimeout
+}
 
 // bin is where the binaries under test are.
 var bin string
@@ -95,11 +105,8 @@ func build(m *testing.M) (int, error) {
 	}
 	defer os.RemoveAll(dir)
 	bin = dir
-	// No command may use or change the saved clusters or the state of whoever runs the tests.
-	for _, name := range []string{"XDG_CONFIG_HOME", "XDG_STATE_HOME"} {
-		if err := os.Setenv(name, filepath.Join(dir, name)); err != nil {
-			return 0, err
-		}
+	if err := setEnvironment(dir); err != nil {
+		return 0, err
 	}
 	// Linking is much faster without the data for debuggers. Stack traces do not need it.
 	cmd := exec.Command("go", "build", "-ldflags=-w", "-o", dir+string(filepath.Separator))
@@ -114,6 +121,25 @@ func build(m *testing.M) (int, error) {
 		return 0, fmt.Errorf("build the binaries: %w\n%s", err, out)
 	}
 	return m.Run(), nil
+}
+
+// setEnvironment sets the variables that all processes of the tests inherit.
+func setEnvironment(dir string) error {
+	env := []string{
+		// No command may use or change the saved clusters or the state of whoever runs the tests.
+		"XDG_CONFIG_HOME=" + filepath.Join(dir, "XDG_CONFIG_HOME"),
+		"XDG_STATE_HOME=" + filepath.Join(dir, "XDG_STATE_HOME"),
+	}
+	if os.Getenv("TANDEM_TEST_LONG") == "" {
+		env = append(env, patientLinks)
+	}
+	for _, variable := range env {
+		name, value, _ := strings.Cut(variable, "=")
+		if err := os.Setenv(name, value); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // goSource returns the directory with Go's standard library. Under -trimpath, package runtime does not know it.

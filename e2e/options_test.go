@@ -244,7 +244,7 @@ func TestOptions_reachTheStoreARetryAndAScheduleThroughEachEntrance(t *testing.T
 	o.write("tools.yaml", optionTools())
 	o.openGate("tools")
 	o.worker("a")
-	n, err := cluster.Start(soon(t), cluster.Config{Name: "alice", Owner: "alice", Join: o.registrar.NATS, Keys: o.path("keys")})
+	n, err := cluster.Start(soon(t), cluster.Config{Name: "alice", Owner: "alice", LinkTimeout: linkTimeout(), Join: o.registrar.NATS, Keys: o.path("keys")})
 	o.check(err)
 	t.Cleanup(func() { _ = n.Close() })
 	for i, e := range optionEntrances(o, n) {

@@ -57,7 +57,7 @@ func TestOutcomes_onlyFailuresLookLikeFailures(t *testing.T) {
 	for name, text := range map[string]string{"outcomes.py": outcomesWorker, "node.yaml": outcomesPools} {
 		writeSettings(t, filepath.Join(dir, name), text)
 	}
-	env := append(sink.Env(), "TANDEM_CLUSTER="+r.NATS, patientLinks)
+	env := append(sink.Env(), "TANDEM_CLUSTER="+r.NATS)
 	node := start(t, env, "node", "run", "--http", anyPort, "--config", filepath.Join(dir, "node.yaml"))
 	g := outcomesGateway{t, node.prints(1, `"url":"(http://[^"]+)"`)[1]}
 	testkit.Eventually(t, "a ready gateway", func() bool { return isReady(g.url) })

@@ -76,7 +76,7 @@ func TestPeers_D01_D05_horizontalCancel(t *testing.T) {
 	peers := startPeers(l, sink.Env())
 	provider := exporting(t, sink)
 	ctx, span := provider.Tracer("test").Start(soon(t), "root")
-	root, err := cluster.Start(ctx, cluster.Config{Name: "root", Join: l.nats, TracerProvider: provider})
+	root, err := cluster.Start(ctx, cluster.Config{Name: "root", LinkTimeout: linkTimeout(), Join: l.nats, TracerProvider: provider})
 	if err != nil {
 		t.Fatal(err)
 	}

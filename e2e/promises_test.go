@@ -220,6 +220,7 @@ func TestLongCancel_waitsForTheCleanupOrKills(t *testing.T) {
 
 func TestCancel_saysWhenItIsInDoubt(t *testing.T) {
 	s := newShell(t)
+	s.env = append(s.env, usualLinks)
 	other, work := s.node("other", "{}"), s.node("work", shPool)
 	resp := s.send("POST", work.url+shRoute, job("sleep 1000"))
 	route := other.url + "/v1/contexts/" + resp.Header.Get("X-Tandem-Context")
@@ -332,6 +333,7 @@ worker.serve(chat, *([embed] if sys.argv[1] == "new" else []))`)
 
 func TestExec_explainsCtrlZ(t *testing.T) {
 	s := newShell(t)
+	s.env = append(s.env, usualLinks)
 	work := s.node("work", shPool)
 	p := start(t, s.env, "node", "exec", "sh", "--", "echo begun; sleep 1000")
 	p.prints(1, `^begun$`)

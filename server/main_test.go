@@ -83,7 +83,8 @@ func startMain(t *testing.T, pkg string, env ...string) *process {
 	t.Cleanup(kill)
 	p := &process{exec.CommandContext(life, self), t, out.Name()}
 	p.Dir = home
-	p.Env = append([]string{"TEST_MAIN=" + pkg, "HOME=" + home, "TANDEM_HTTP=" + anyPort, "TANDEM_LISTEN=" + anyPort}, env...)
+	p.Env = []string{"TEST_MAIN=" + pkg, "HOME=" + home, "TANDEM_HTTP=" + anyPort, "TANDEM_LISTEN=" + anyPort, "TANDEM_LIMITS_LINK_TIMEOUT=30s"}
+	p.Env = append(p.Env, env...)
 	p.Stdout, p.Stderr = out, out
 	noError(t, p.Start())
 	t.Cleanup(func() {

@@ -26,6 +26,7 @@ import (
 	"github.com/tandem-actors/tandem/builtin/echo"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
+	"github.com/tandem-actors/tandem/internal/user/nodeenv"
 )
 
 // The tests that open these endpoints declare them again.
@@ -89,7 +90,11 @@ func run(join, name, actor, find, through string, drain, flood time.Duration, ca
 	cluster.RunChild(cluster.Config{Kinds: []cluster.Kind{engine}})
 	joining, cancel := context.WithTimeout(ctx, time.Minute) // A loaded machine may need more than the usual 5 seconds.
 	defer cancel()
-	n, err := cluster.Start(joining, cluster.Config{Name: name, Join: join, Direct: os.Getenv("TANDEM_DIRECT")})
+	settings, err := nodeenv.Read()
+	if err != nil {
+		return err
+	}
+	n, err := cluster.Start(joining, cluster.Config{Name: name, Join: join, Direct: os.Getenv("TANDEM_DIRECT"), LinkTimeout: settings.LinkTimeout})
 	if err != nil {
 		return err
 	}
