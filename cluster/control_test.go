@@ -58,7 +58,7 @@ func TestNode_stalledDataDelaysNoHeartbeat(t *testing.T) {
 	r := newRegistry(t)
 	way := testkit.NewProxy(t, r.url)
 	data := r.dial("nats://"+way.Addr, "data")
-	n, err := cluster.Start(t.Context(), cluster.Config{Name: "one", Bus: data, Control: r.dial(r.url, "control")})
+	n, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "one", Bus: data, Control: r.dial(r.url, "control")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestNode_A20_endIsToldByItsControlConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
-	n, err := cluster.Start(t.Context(), cluster.Config{Name: "one", Join: r.url})
+	n, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "one", Join: r.url})
 	if err != nil {
 		t.Fatal(err)
 	}

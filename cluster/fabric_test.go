@@ -14,7 +14,7 @@ func TestNode_logsNoPassword(t *testing.T) {
 	for _, login := range []string{"me:secret", "secret"} {
 		var log testkit.Log
 		url := strings.Replace(startNATS(t), "://", "://"+login+"@", 1)
-		n, err := cluster.Start(t.Context(), cluster.Config{Join: url, Logger: log.Logger()})
+		n, err := cluster.Start(testkit.Soon(t), cluster.Config{Join: url, Logger: log.Logger()})
 		if err != nil {
 			t.Fatal(err)
 		}

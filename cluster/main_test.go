@@ -12,13 +12,14 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
 // testTimeout bounds every wait of the tests. It says nothing about speed.
-const testTimeout = 2 * time.Minute
+const testTimeout = testkit.Timeout
 
 // A world is a cluster under test.
 type world struct {

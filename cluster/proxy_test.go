@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/fabric"
 	"github.com/tandem-actors/tandem/internal/link/reconnect"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -35,7 +36,7 @@ func newProxyWorld(t *testing.T, isProxied bool, farKinds ...cluster.Kind) proxy
 	}
 	t.Cleanup(func() { _ = f.Release(context.Background()) })
 	start := func(name string, bus transport.Bus, kinds ...cluster.Kind) *cluster.Node {
-		n, err := cluster.Start(t.Context(), cluster.Config{Name: name, Bus: bus, Kinds: kinds})
+		n, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: name, Bus: bus, Kinds: kinds})
 		if err != nil {
 			t.Fatal(err)
 		}

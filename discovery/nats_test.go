@@ -171,7 +171,7 @@ func TestRegistrar_killOverNATS_A20(t *testing.T) {
 // error, and no node can write to the log of another.
 func TestClient_A23_A24_A48_writers(t *testing.T) {
 	t.Run("nats", func(t *testing.T) {
-		ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 		defer stop()
 		server, err := broker.Start(ctx, broker.Config{})
 		if err != nil {

@@ -197,7 +197,7 @@ func TestGossip_overRealSockets(t *testing.T) {
 	defer events.Close()
 	n := nodeAt(newWorld(t), a, "n")
 	bob := n.register("bob")
-	late := time.After(20 * time.Second)
+	late := time.After(testkit.Timeout)
 	for {
 		select {
 		case e := <-events.Events():

@@ -102,7 +102,7 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 		_ = in.Close()
 		_ = out.Close()
 	})
-	_ = out.SetReadDeadline(time.Now().Add(time.Minute))
+	_ = out.SetReadDeadline(time.Now().Add(testkit.Timeout))
 	h := &helper{host: host{T: t, Conn: NewConn(out, in), input: in}, python: python, concurrent: concurrency > 1, out: out}
 	h.pid = cmd.Process.Pid
 	h.SetMaxBytes(maxBytes)
@@ -485,7 +485,7 @@ func TestPython_hasOneLoopAndAnswersPingsOnIt(t *testing.T) {
 	if f, err := h.Read(); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("Read() = %+v, %v, want no pong while the loop is blocked", f, err)
 	}
-	_ = h.out.SetReadDeadline(time.Now().Add(time.Minute))
+	_ = h.out.SetReadDeadline(time.Now().Add(testkit.Timeout))
 	if err := writer.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -128,7 +128,7 @@ func TestPython_waitsForTheCancelAfterItsSignal(t *testing.T) {
 			t.Fatalf("Read() = %+v, %v, want that the handler does not go on", f, err)
 		}
 	}
-	_ = h.out.SetReadDeadline(time.Now().Add(time.Minute))
+	_ = h.out.SetReadDeadline(time.Now().Add(testkit.Timeout))
 	h.cancel(id, time.Minute)
 }
 
@@ -152,7 +152,7 @@ func TestLongPython_cancelsAtRandomMoments(t *testing.T) {
 func cancelAtRandomMoments(t *testing.T, jobs int) {
 	h := startHelper(t, true, 1, "plain")
 	for range jobs {
-		_ = h.out.SetReadDeadline(time.Now().Add(time.Minute))
+		_ = h.out.SetReadDeadline(time.Now().Add(testkit.Timeout))
 		kind, endpoint := []string{"compute", "sleep", "small", "large"}[rand.N(4)], "work"
 		if kind == "small" || kind == "large" {
 			endpoint = "work_streaming"

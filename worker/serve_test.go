@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // A host is the node's end of a worker that runs in this process.
@@ -150,7 +152,7 @@ func TestServe_aCancelSaysWhoAndWhy(t *testing.T) {
 		if !errors.Is(err, ErrNodeGone) {
 			t.Errorf("cause = %v, want ErrNodeGone", err)
 		}
-	case <-time.After(time.Minute):
+	case <-time.After(testkit.Timeout):
 		t.Error("the job was not told that the node is gone")
 	}
 	h.want(KindResult)

@@ -22,7 +22,7 @@ import (
 )
 
 // timeout limits waits that take milliseconds on an idle machine.
-const timeout = 30 * time.Second
+const timeout = testkit.Timeout
 
 // serveNode makes this process a node of the cluster whose URL is its task. The node
 // has two actors: a searcher, and one that is killed with its node in the middle.

@@ -77,7 +77,7 @@ func (f *fixture) knows(m *Member, want string) {
 // until repeats a step of m until it has done its job. On a busy machine, an answer may miss surveyGrace.
 func (f *fixture) until(step func() error, isDone func() bool) {
 	f.Helper()
-	for deadline := time.Now().Add(time.Minute); ; {
+	for deadline := time.Now().Add(testkit.Timeout); ; {
 		err := step()
 		if isDone() {
 			return

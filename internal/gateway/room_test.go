@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/gateway/budget"
@@ -105,7 +104,7 @@ func TestLongRuns_aPausedReaderLosesMemoryThatOthersNeed(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	testkit.Eventually(w, "the reader holds the result", func() bool { return w.gateway.outputs.Used() >= size })
-	ctx, stop := context.WithTimeout(t.Context(), 45*time.Second)
+	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	other := budget.NewOutput(&w.gateway.outputs, "bob")
 	if err := other.Reserve(ctx, size); err != nil {

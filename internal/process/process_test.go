@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // role is the environment variable that makes the test binary run one of the programs instead of the tests.
@@ -61,7 +63,7 @@ func newGroup(t *testing.T) *Group {
 
 func deadline(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -83,10 +83,10 @@ func TestBroker_linksOutliveTheirPassword(t *testing.T) {
 
 func TestBroker_asksTheDoormanToAdmitClients(t *testing.T) {
 	b := start(t, broker.Config{Doorman: &fakeDoorman{passwords: []string{"x"}}})
-	if _, err := transport.Dial(soon(t), transport.DialConfig{URL: b.URL()}); !errors.Is(err, transport.ErrRefused) {
+	if _, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: b.URL()}); !errors.Is(err, transport.ErrRefused) {
 		t.Errorf("a stranger: %v", err)
 	}
-	friend, err := transport.Dial(soon(t), transport.DialConfig{URL: "nats://friend@" + b.URL()[len("nats://"):]})
+	friend, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: "nats://friend@" + b.URL()[len("nats://"):]})
 	if err != nil {
 		t.Fatalf("a friend: %v", err)
 	}

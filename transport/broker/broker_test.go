@@ -2,7 +2,6 @@ package broker_test
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"net"
 	"net/url"
@@ -17,16 +16,9 @@ import (
 	"github.com/tandem-actors/tandem/transport/broker"
 )
 
-// soon returns a context that ends with the test, or after 20 seconds.
-func soon(t *testing.T) context.Context {
-	ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
-	t.Cleanup(stop)
-	return ctx
-}
-
 func start(t *testing.T, cfg broker.Config) *broker.Broker {
 	t.Helper()
-	b, err := broker.Start(soon(t), cfg)
+	b, err := broker.Start(testkit.Soon(t), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +28,7 @@ func start(t *testing.T, cfg broker.Config) *broker.Broker {
 
 func dial(t *testing.T, b *broker.Broker) *transport.NATS {
 	t.Helper()
-	bus, err := transport.Dial(soon(t), transport.DialConfig{URL: b.URL()})
+	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: b.URL()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +76,7 @@ func TestStart_portInUse(t *testing.T) {
 	port := l.Addr().(*net.TCPAddr).Port
 	for _, cfg := range []broker.Config{{Port: port}, {ClusterPort: port}} {
 		begin := time.Now()
-		_, err = broker.Start(soon(t), cfg)
+		_, err = broker.Start(testkit.Soon(t), cfg)
 		if err == nil || !strings.Contains(err.Error(), strconv.Itoa(port)) || !strings.Contains(err.Error(), "in use") {
 			t.Errorf("Start(%+v) = %v, want the port and that it is in use", cfg, err)
 		}
@@ -95,7 +87,7 @@ func TestStart_portInUse(t *testing.T) {
 }
 
 func TestStart_badRoutes(t *testing.T) {
-	_, err := broker.Start(soon(t), broker.Config{Routes: []string{"%zz", "nats://host", "host"}})
+	_, err := broker.Start(testkit.Soon(t), broker.Config{Routes: []string{"%zz", "nats://host", "host"}})
 	if err == nil {
 		t.Fatal("Start() succeeded")
 	}
@@ -114,7 +106,7 @@ func TestBroker_clusterCarriesMessages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx := soon(t)
+	ctx := testkit.Soon(t)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for { // Until the route is up, the subject has no subscriber.
@@ -148,7 +140,7 @@ func TestBroker_advertisesAnotherHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, addr := range []string{u.Host, b.ClusterAddr()} {
-		c, err := (&net.Dialer{}).DialContext(soon(t), "tcp", addr)
+		c, err := (&net.Dialer{}).DialContext(testkit.Soon(t), "tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,7 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for ctx := soon(t); !holds(); <-tick.C {
+	for ctx := testkit.Soon(t); !holds(); <-tick.C {
 		if ctx.Err() != nil {
 			t.Fatalf("%s: not yet", what)
 		}
@@ -81,7 +81,7 @@ func TestBroker_linksToOthersWhileItRuns(t *testing.T) {
 		}
 	}
 	isTold := func() bool {
-		victim, err := transport.Dial(soon(t), transport.DialConfig{URL: all[2].URL(), Name: "victim"})
+		victim, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: all[2].URL(), Name: "victim"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,7 +154,7 @@ func TestBroker_clientsMoveToAnother(t *testing.T) {
 func TestBroker_drainMovesClients(t *testing.T) {
 	a, b := start(t, broker.Config{ClusterName: "c"}), start(t, broker.Config{ClusterName: "c"})
 	alone := dial(t, b)
-	b.Drain(soon(t))
+	b.Drain(testkit.Soon(t))
 	if err := alone.Err(); err != nil || b.Clients() != 1 {
 		t.Errorf("drained without another broker: %v, %d clients", err, b.Clients())
 	}
@@ -168,7 +168,7 @@ func TestBroker_drainMovesClients(t *testing.T) {
 	carries(t, here, alone)
 	var draining sync.WaitGroup
 	defer draining.Wait()
-	draining.Go(func() { b.Drain(soon(t)) })
+	draining.Go(func() { b.Drain(testkit.Soon(t)) })
 	eventually(t, "a client announces its move to its peers", func() bool { return reconnect.IsExpected(alone) })
 	draining.Wait()
 	if got := b.Clients(); got != 0 {

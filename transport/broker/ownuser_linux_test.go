@@ -37,7 +37,7 @@ func TestStart_ownUserOnlyExcludesOtherWaysIn(t *testing.T) {
 	t.Parallel()
 	for _, cfg := range []broker.Config{{ClusterName: "c"}, {Host: "0.0.0.0"}, {Doorman: new(fakeDoorman)}} {
 		cfg.OwnUserOnly = true
-		if b, err := broker.Start(soon(t), cfg); err == nil {
+		if b, err := broker.Start(testkit.Soon(t), cfg); err == nil {
 			b.Close()
 			t.Errorf("a broker starts with %+v", cfg)
 		}

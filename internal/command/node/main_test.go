@@ -67,7 +67,7 @@ func TestCommands_refuseToJoinNothing(t *testing.T) {
 
 func TestCommands_sayThatNoRegistrarRuns(t *testing.T) {
 	slow(t)
-	b, err := broker.Start(t.Context(), broker.Config{})
+	b, err := broker.Start(testkit.Soon(t), broker.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestCommands_sayThatNoRegistrarRuns(t *testing.T) {
 
 // Errors of this host are not reported as an unreachable cluster.
 func TestRun_reportsLocalErrors(t *testing.T) {
-	b, err := broker.Start(t.Context(), broker.Config{})
+	b, err := broker.Start(testkit.Soon(t), broker.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestRun_waitsForTheCluster(t *testing.T) {
 		code <- cli.Run(ctx, root(), []string{"run", "--join", "nats://" + l.Addr().String(), "--join-timeout", "1m", "--ring", ""}, io.Discard, io.Discard)
 	})
 	<-tried
-	b, err := broker.Start(t.Context(), broker.Config{Port: port})
+	b, err := broker.Start(testkit.Soon(t), broker.Config{Port: port})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestRun_waitsForTheCluster(t *testing.T) {
 	case <-joined: // It sends heartbeats.
 	case got := <-code:
 		t.Fatalf("node run exits %d before its cluster was there", got)
-	case <-time.After(time.Minute):
+	case <-time.After(testkit.Timeout):
 		t.Fatal("the node did not join")
 	}
 	stop()

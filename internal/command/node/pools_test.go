@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/node/runner"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // Where this program is installed, the name node may no longer mean Node.js.
@@ -44,7 +45,7 @@ func TestPools_tellNodeFromNodeJS(t *testing.T) {
 
 // When the actor of a pool is canceled, the pool's workers end. They may hold much memory.
 func TestPools_endWithTheirActor(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
 	n, err := cluster.Start(ctx, cluster.Config{})
 	if err != nil {

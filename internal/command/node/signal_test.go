@@ -108,7 +108,7 @@ func interrupt(t *testing.T, client *cluster.Node, url string) time.Duration {
 	}
 	defer func() { _ = cmd.Process.Kill() }() // It has ended, unless the test failed.
 
-	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	sticker, err := client.WaitFor(ctx, "sticker")
 	if err != nil {
 		t.Fatal(err)

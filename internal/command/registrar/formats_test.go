@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
@@ -83,7 +82,7 @@ func newWorldAt(t *testing.T, addr string) *world {
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
 	w.close = sync.OnceFunc(func() {
-		ctx, stop := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, stop := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer stop()
 		if err := errors.Join(server.Close(ctx), <-served); err != nil {
 			t.Error(err)
@@ -138,7 +137,7 @@ func execute(t *testing.T, endless bool, args ...string) (code cli.Code, stdout,
 // has printed so far.
 func executeUntil(t *testing.T, isDone func(string) bool, args ...string) (code cli.Code, stdout, stderr string) {
 	t.Helper()
-	ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	out, errs := &tap{isDone: isDone, stop: stop}, new(bytes.Buffer)
 	code = cli.Run(ctx, Command(), args, out, errs)

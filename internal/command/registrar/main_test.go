@@ -134,7 +134,7 @@ func sendSignal(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Logf("not tried: these tests run under nohup, and so would the command")
 		return
 	}
-	ctx, stop := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, stop := context.WithTimeout(context.Background(), testkit.Timeout)
 	defer stop()
 	path, err := exec.LookPath(args[2])
 	ts.Check(err)

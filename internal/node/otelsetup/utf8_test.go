@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
@@ -19,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
@@ -82,7 +82,7 @@ func TestExporters_replaceWhatIsNotUTF8(t *testing.T) {
 			t.Errorf("arrived: %s", said)
 		}
 	}
-	ctx, stop := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	series, err := sink.WaitForSeries(ctx, func(all []otlpsink.Series) bool { return len(all) >= 3 })
 	if err != nil {

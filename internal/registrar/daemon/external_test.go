@@ -40,7 +40,7 @@ func TestExternal_smallMessagesSuffice(t *testing.T) {
 	e := external.Start(t, `no_auth_user: any, accounts { A { users: [{user: any, password: any}], limits { max_payload: 64K } } }`, nil)
 	_, end := start(t, Config{NATS: e.ClientURL()})
 	one := node(t, cluster.Config{Name: "one", Join: e.ClientURL()})
-	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	for range 1500 {
 		if _, err := one.Spawn(ctx, "same", length.Serve(lengthOf)); err != nil {

@@ -17,7 +17,7 @@ func TestLongRegistrar_sendsItsNodesAwayUntilItCanServe(t *testing.T) {
 	second := startParts(t, Config{Name: "second", Gossip: anyPort, Join: []string{first.discovery.GossipAddr()}})
 	testkit.Eventually(t, "both serve", func() bool { return second.isServing() == nil && second.cfg.Fitness.Verdict().Works })
 	var log testkit.Log
-	n, err := cluster.Start(t.Context(), cluster.Config{Join: second.broker.URL(), Logger: log.Logger()})
+	n, err := cluster.Start(testkit.Soon(t), cluster.Config{Join: second.broker.URL(), Logger: log.Logger()})
 	if err != nil {
 		t.Fatal(err)
 	}

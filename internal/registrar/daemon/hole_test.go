@@ -69,7 +69,7 @@ func startHole(t *testing.T, to string) *hole {
 // connection and times answers, so it does not run in parallel.
 func TestRegistrar_answersOverABlackHole(t *testing.T) {
 	testkit.SkipIfShort(t)
-	b, err := broker.Start(t.Context(), broker.Config{})
+	b, err := broker.Start(testkit.Soon(t), broker.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -457,7 +457,7 @@ func TestKeys_A48_B23_nobodyMakesARegistrarSpeak(t *testing.T) {
 	}
 	dial := func() (*transport.NATS, string) {
 		login := ring.Login(keys.Node, "default", keys.NewNodeKey())
-		bus, err := transport.Dial(t.Context(), transport.DialConfig{URL: r.NATSURL, Login: login})
+		bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: r.NATSURL, Login: login})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // indexOf returns the index of the world's feed once it has come to event n.
 func (w *world) indexOf(n uint64) string {
 	w.t.Helper()
-	late := time.After(20 * time.Second)
+	late := time.After(testkit.Timeout)
 	for {
 		news := w.server.feed.Since(w.server.feed.now().n, maxBatch)
 		if w.server.feed.now().n >= n {
@@ -123,7 +124,7 @@ func TestWatch_aSlowReaderStartsOver(t *testing.T) {
 func TestWatch_browsersGoOn(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.join("n1", "echo")
-	ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	open := func(last string) *bufio.Scanner {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, w.url+pathWatch, nil)

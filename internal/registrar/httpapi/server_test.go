@@ -18,6 +18,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/apidoc"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -55,7 +56,7 @@ func newWorld(t *testing.T, cfg Config) *world {
 	served := make(chan error, 1)
 	go func() { served <- w.server.Serve(l) }()
 	t.Cleanup(func() {
-		ctx, stop := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, stop := context.WithTimeout(context.Background(), testkit.Timeout)
 		defer stop()
 		if err := errors.Join(w.server.Close(ctx), <-served); err != nil {
 			t.Error(err)
@@ -94,7 +95,7 @@ func (w *world) warm() {
 	w.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for late := time.After(20 * time.Second); w.registrar.Status().Degraded != ""; {
+	for late := time.After(testkit.Timeout); w.registrar.Status().Degraded != ""; {
 		select {
 		case <-tick.C:
 		case <-late:

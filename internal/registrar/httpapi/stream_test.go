@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -25,7 +26,7 @@ var errEnough = errors.New("enough")
 // It calls began, if that is not nil, at the end of the snapshot.
 func (w *world) watch(q Query, last string, began func()) (lines []string) {
 	w.t.Helper()
-	ctx, stop := context.WithTimeout(w.t.Context(), 20*time.Second)
+	ctx, stop := context.WithTimeout(w.t.Context(), testkit.Timeout)
 	defer stop()
 	err := w.client.Watch(ctx, q, w.from, 10*time.Second, func(e Event) error {
 		line := e.Type
@@ -83,7 +84,7 @@ func TestWatch_filters(t *testing.T) {
 // open returns a stream as a browser gets it.
 func (w *world) open() (resp *http.Response, lines *bufio.Scanner) {
 	w.t.Helper()
-	ctx, stop := context.WithTimeout(w.t.Context(), 20*time.Second)
+	ctx, stop := context.WithTimeout(w.t.Context(), testkit.Timeout)
 	w.t.Cleanup(stop)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, w.url+"/v1/watch", nil)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/broker"
 )
@@ -46,7 +47,7 @@ func record(name string, registered int64) discovery.Record {
 // serveTwo starts a broker with two registrars and returns a client.
 func serveTwo(t *testing.T, records ...discovery.Record) *nats.Conn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	t.Cleanup(cancel)
 	b, err := broker.Start(ctx, broker.Config{})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/simcluster"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 const work = cluster.Func[time.Duration, cluster.None]("work")
@@ -112,7 +113,7 @@ func TestSystemd_isAskedForTime(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	_ = socket.SetReadDeadline(time.Now().Add(time.Minute))
+	_ = socket.SetReadDeadline(time.Now().Add(testkit.Timeout))
 	for range 3 {
 		message := make([]byte, 64)
 		if n, err := socket.Read(message); string(message[:n]) != "EXTEND_TIMEOUT_USEC=60000000" {

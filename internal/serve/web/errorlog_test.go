@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // logLines receives the lines of a log.
@@ -22,7 +24,7 @@ func (l logLines) Write(p []byte) (int, error) {
 
 // rejectCertificate sends an alert, and waits until the server has read it.
 func rejectCertificate(c *net.TCPConn) {
-	_ = c.SetDeadline(time.Now().Add(time.Minute))
+	_ = c.SetDeadline(time.Now().Add(testkit.Timeout))
 	_ = tls.Client(c, &tls.Config{ServerName: "other"}).Handshake()
 	_, _ = io.Copy(io.Discard, c)
 }
@@ -59,7 +61,7 @@ func TestServer_warnsOfFailedHandshakesButNotOfHangUps(t *testing.T) {
 			}
 			select {
 			case <-accepted: // Some systems drop a connection that is reset before it is accepted.
-			case <-time.After(time.Minute):
+			case <-time.After(testkit.Timeout):
 				t.Fatal("the server accepts no connection")
 			}
 			tt.client(c)
@@ -69,7 +71,7 @@ func TestServer_warnsOfFailedHandshakesButNotOfHangUps(t *testing.T) {
 				if !strings.Contains(line, "level="+tt.level) || !strings.Contains(line, "TLS handshake error") {
 					t.Errorf("the server logs %q, want a handshake error at level %s", line, tt.level)
 				}
-			case <-time.After(time.Minute):
+			case <-time.After(testkit.Timeout):
 				t.Error("the server logs nothing")
 			}
 		})

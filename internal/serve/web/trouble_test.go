@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -128,7 +129,7 @@ func TestGuard_inTroubleRefusesForwardsOrServes(t *testing.T) {
 	expect(webcore.CodeCannotServe, "/v1/x", pinned, strings.Repeat("x", 16<<20), webcore.HeaderFailover)
 
 	gateways := []*url.URL{{Scheme: "http", Host: own.Listener.Addr().String()}, {Scheme: "http", Host: other.Listener.Addr().String()}}
-	for deadline := time.Now().Add(time.Minute); g.Standby.chosen.Load() == nil && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(testkit.Timeout); g.Standby.chosen.Load() == nil && time.Now().Before(deadline); {
 		g.Standby.Choose(t.Context(), &http.Transport{DisableKeepAlives: true}, gateways)
 	}
 	expect("other has it", "/v1/x", pinned, "it", "")

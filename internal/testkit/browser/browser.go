@@ -8,15 +8,13 @@ import (
 	"os/exec"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
-)
 
-// startTimeout is how long a browser may take to start.
-const startTimeout = 90 * time.Second
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
 
 // Open opens url in a browser that ends with the test, and returns the chromedp context of its tab. It skips the test
 // if no browser is installed. The test fails if a script throws an exception or the browser reports a security
@@ -81,7 +79,7 @@ func find(t testing.TB) string {
 }
 
 func newAllocator(path string, flags ...chromedp.ExecAllocatorOption) (context.Context, context.CancelFunc) {
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("disable-dev-shm-usage", true), chromedp.WSURLReadTimeout(startTimeout))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("disable-dev-shm-usage", true), chromedp.WSURLReadTimeout(testkit.Timeout))
 	if os.Getuid() == 0 { // Chromium's sandbox does not run as root.
 		options = append(options, chromedp.NoSandbox)
 	}

@@ -10,10 +10,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-)
 
-// startTimeout is how long a server may take to start on a busy machine.
-const startTimeout = time.Minute
+	"github.com/tandem-actors/tandem/internal/testkit"
+)
 
 // A Server listens on loopback, and ends with its test.
 type Server struct {
@@ -37,7 +36,7 @@ func Start(t *testing.T, config string, change func(*server.Options)) *Server {
 	e.server = s
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(startTimeout) {
+	if !s.ReadyForConnections(testkit.Timeout) {
 		t.Fatal("the server does not start")
 	}
 	return e

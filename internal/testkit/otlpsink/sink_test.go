@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -15,6 +14,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 )
 
@@ -57,7 +57,7 @@ func TestSink_keepsWhatArrives(t *testing.T) {
 			child.End()
 			root.End()
 
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 			defer cancel()
 			spans, err := sink.WaitFor(ctx, func(s []otlpsink.Span) bool { return len(s) == 3 })
 			if err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -59,7 +60,7 @@ func start(t *testing.T, s script) (*fake, error) {
 	}()
 	f.Server = New(in, out, exited, Config{MaxMessage: 1 << 16, PingInterval: time.Second, PingTimeout: time.Second, Log: io.Discard})
 	t.Cleanup(f.Close)
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer stop()
 	return f, f.AwaitReady(ctx)
 }

@@ -22,6 +22,7 @@ import (
 	basework "github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -94,7 +95,7 @@ func newOffice(t *testing.T, scopes map[string][]keys.Scope) (*office, map[strin
 		users[name] = visitor{o, token}
 	}
 	o.world = newWorld(t, daemon.Config{Keys: o.keys, Actions: true, TraceURL: "http://127.0.0.1/trace/{trace_id}"})
-	n, err := cluster.Start(t.Context(), cluster.Config{Name: "one", Join: o.NATSURL, Keys: o.keys, CancelGrace: testTimeout})
+	n, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "one", Join: o.NATSURL, Keys: o.keys, CancelGrace: testTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -25,7 +26,7 @@ func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
 	w := newWorld(t, daemon.Config{})
 	n := w.node("gpu-1", "ffmpeg")
 	w.node("alice")
-	gateway, err := cluster.Start(t.Context(), cluster.Config{Name: "gateway-1", Join: w.NATSURL, Ring: "127.0.0.1:0"})
+	gateway, err := cluster.Start(testkit.Soon(t), cluster.Config{Name: "gateway-1", Join: w.NATSURL, Ring: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // testTimeout bounds every wait of the tests. It says nothing about speed.
-const testTimeout = 90 * time.Second
+const testTimeout = testkit.Timeout
 
 // A job runs for a while, or until it is canceled, and has others do a part of it.
 type job struct {
