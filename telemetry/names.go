@@ -5,9 +5,6 @@ import "go.opentelemetry.io/otel/attribute"
 // Instrumentation is the name of the tracer, meter and logger of this module.
 const Instrumentation = "github.com/tandem-actors/tandem"
 
-// RegistrarInstrumentation is the name of the meter of a registrar, which also has the metrics of the queue.
-const RegistrarInstrumentation = "github.com/tandem-actors/tandem/registrar"
-
 // Names of spans, each with its span kind. Ids and keys go into attributes, so that there are few distinct names.
 const (
 	SpanRun             = "run"              // + actor/endpoint, see [RunSpan]; SERVER

@@ -16,6 +16,9 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
+// meterName is the name of the meter of a registrar, which also has the metrics of the queue.
+const meterName = telemetry.Instrumentation + "/registrar"
+
 // Limit (cluster): Time for which a registrar that stops waits for a collector to take its last counts: {}. They are then lost.
 const lastExportWait = 500 * time.Millisecond
 
@@ -72,7 +75,7 @@ func meterOf(provider metric.MeterProvider) metric.Meter {
 	if provider == nil {
 		return noop.Meter{}
 	}
-	return provider.Meter(telemetry.RegistrarInstrumentation)
+	return provider.Meter(meterName)
 }
 
 // exportedName returns the name and the unit in OpenTelemetry from which a collector makes this name for Prometheus.
