@@ -24,10 +24,10 @@ func (s *snapshot) workLines() []string {
 		return []string{"THE COUNTS OF WORK ARE UNKNOWN: " + failure(s.workErr).Error()}
 	}
 	ended := func(p httpapi.NamedPool) int64 {
-		if p.LastHour == nil || p.LastHour.Ended == nil {
+		if p.LastHour == nil {
 			return 0
 		}
-		return *p.LastHour.Ended
+		return p.LastHour.Ended
 	}
 	// Registrars of earlier releases send no type, and know too little of Go actors.
 	isIdle := func(p httpapi.NamedPool) bool {
@@ -56,11 +56,11 @@ func (s *snapshot) workLines() []string {
 
 // workRow returns the cells for one name.
 func workRow(p *httpapi.NamedPool) []string {
-	figure := func(n *int64) string {
-		if n == nil {
+	figure := func(of *httpapi.JobCounts, n int64) string {
+		if of.Uncounted {
 			return unknown
 		}
-		return strconv.FormatInt(*n, 10)
+		return strconv.FormatInt(n, 10)
 	}
 	name := shownName(p.Name)
 	running, mean := strconv.Itoa(p.Running), unknown
@@ -74,7 +74,8 @@ func workRow(p *httpapi.NamedPool) []string {
 	if p.Uncounted && p.Waiting == 0 { // Only the queue is known to be empty.
 		waiting = unknown
 	}
-	minute, hour := cmp.Or(p.LastMinute, new(httpapi.JobCounts)), cmp.Or(p.LastHour, new(httpapi.JobCounts))
+	uncounted := &httpapi.JobCounts{Uncounted: true}
+	minute, hour := cmp.Or(p.LastMinute, uncounted), cmp.Or(p.LastHour, uncounted)
 	if hour.MeanSeconds != nil {
 		took := time.Duration(*hour.MeanSeconds * float64(time.Second)).Round(time.Microsecond)
 		if took >= 10*time.Millisecond {
@@ -85,5 +86,5 @@ func workRow(p *httpapi.NamedPool) []string {
 	if p.Partial {
 		mean += "  (a node does not count, so these may be too low)"
 	}
-	return []string{name, p.Type, running, waiting, figure(minute.Ended), figure(hour.Ended), figure(hour.Failed), mean}
+	return []string{name, p.Type, running, waiting, figure(minute, minute.Ended), figure(hour, hour.Ended), figure(hour, hour.Failed), mean}
 }

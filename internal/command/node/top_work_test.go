@@ -12,7 +12,7 @@ import (
 func TestTop_showsTheWorkOfEachNameAndNoUnknownFigure(t *testing.T) {
 	t.Parallel()
 	counts := func(ended, failed int64, mean *float64) *httpapi.JobCounts {
-		return &httpapi.JobCounts{Ended: &ended, Failed: &failed, MeanSeconds: mean}
+		return &httpapi.JobCounts{Ended: ended, Failed: failed, MeanSeconds: mean}
 	}
 	s := snapshot{work: httpapi.Pools{Pools: []httpapi.NamedPool{
 		{Name: "gzip", Type: httpapi.TypePool, Running: 2, LastMinute: counts(3, 0, nil), LastHour: counts(90, 4, new(1.23456))},

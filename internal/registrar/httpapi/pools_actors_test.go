@@ -19,7 +19,7 @@ func (f *fleet) shown(name string) string {
 		}
 		hour, wait := "-", "-"
 		if h := p.LastHour; h != nil {
-			hour = fmt.Sprint(*h.Ended, "/", *h.Failed)
+			hour = fmt.Sprint(h.Ended, "/", h.Failed)
 			if h.MeanSeconds != nil {
 				hour += fmt.Sprint(" in ", *h.MeanSeconds)
 			}

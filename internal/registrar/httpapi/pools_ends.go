@@ -9,17 +9,19 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// JobCounts counts the jobs that have ended during some time. It is empty if they are unknown.
+// JobCounts counts the jobs that have ended during some time. Ended and Failed are always sent, because programs
+// written for release 0.6.0 read them without a check.
 type JobCounts struct {
-	Ended          *int64   `json:"ended,omitempty" doc:"Jobs that have ended and were not refused. Each attempt of a run counts. Absent if no node has counted them."`
-	Failed         *int64   `json:"failed,omitempty" doc:"Those that have failed or timed out. Canceled and snoozed ones have not failed."`
+	Ended          int64    `json:"ended" doc:"Jobs that have ended and were not refused. Each attempt of a run counts."`
+	Failed         int64    `json:"failed" doc:"Those that have failed or timed out. Canceled and snoozed ones have not failed."`
+	Uncounted      bool     `json:"uncounted,omitempty" doc:"The jobs are unknown, so ended and failed are 0 and mean nothing."`
 	MeanSeconds    *float64 `json:"mean_seconds,omitempty" doc:"How long they ran on average, without their wait. Absent if none was timed."`
 	RunWaitSeconds *float64 `json:"run_wait_seconds,omitempty" doc:"How long the runs among them had waited on average, since they were due."`
 }
 
 // jobCountsOf converts c for the API. The average wait is omitted if none of the jobs was a run.
 func jobCountsOf(c work.Counts) JobCounts {
-	counts := JobCounts{Ended: &c.Ended, Failed: &c.Failed}
+	counts := JobCounts{Ended: c.Ended, Failed: c.Failed}
 	if c.Timed > 0 {
 		counts.MeanSeconds = new(float64(c.TookUS/c.Timed) / 1e6)
 	}

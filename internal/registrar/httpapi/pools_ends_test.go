@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
@@ -61,16 +62,19 @@ func TestEndCounter_forgetsGeneratedNamesAndCountsNothingTwice(t *testing.T) {
 	}
 }
 
-func TestPoolSeries_hasNoZeroForAFunctionThatFoundNoRoom(t *testing.T) {
+func TestPoolSeries_marksAFunctionThatFoundNoRoom(t *testing.T) {
 	t.Parallel()
 	var s poolSeries
 	now, ends := time.Unix(10, 0), []work.Ends{{Endpoint: "f", Counts: work.Counts{Ended: 3}}}
 	s.add(now, []NamedPool{{Name: "other", ends: make([]work.Ends, maxCounts)}, {Name: "p", ends: ends}})
-	if all, f := s.samplesOf("p", "", now)[0], s.samplesOf("p", "f", now)[0]; *all.Ended != 3 || f.Ended != nil {
+	if all, f := s.samplesOf("p", "", now)[0], s.samplesOf("p", "f", now)[0]; all.Ended != 3 || all.Uncounted || !f.Uncounted {
 		t.Errorf("the pool has %+v, and its function %+v", all, f)
 	}
-	if f := s.functionsOf(&NamedPool{Name: "p", ends: []work.Ends{{Endpoint: "f"}}}, now)[0]; f.Ended != nil {
-		t.Errorf("the function has %d jobs in the last hour, want no figure", *f.Ended)
+	// Programs written for release 0.6.0 need ended and failed.
+	const want = `[{"name":"f","ended":0,"failed":0,"uncounted":true}]`
+	got, err := json.Marshal(s.functionsOf(&NamedPool{Name: "p", ends: []work.Ends{{Endpoint: "f"}}}, now))
+	if err != nil || string(got) != want {
+		t.Errorf("the functions of the last hour are %s, %v; want %s", got, err, want)
 	}
 }
 
@@ -82,12 +86,12 @@ func TestPoolSeries_countsEachFunction(t *testing.T) {
 		s.add(time.Unix(at, 0), []NamedPool{{Name: "p", ends: ends}})
 	}
 	now := time.Unix(3610, 0) // The first sample has expired.
-	if all, f := s.samplesOf("p", "", now)[0], s.samplesOf("p", "f", now)[0]; *all.Ended != 7 || *f.Ended != 3 || *f.Failed != 1 || *f.RunWaitSeconds != 1.5 {
+	if all, f := s.samplesOf("p", "", now)[0], s.samplesOf("p", "f", now)[0]; all.Ended != 7 || f.Ended != 3 || f.Failed != 1 || *f.RunWaitSeconds != 1.5 {
 		t.Errorf("the pool has %+v, and its function %+v", all, f)
 	}
 	got := ""
 	for _, f := range s.functionsOf(&NamedPool{Name: "p", ends: []work.Ends{{Endpoint: "unused"}}}, now) {
-		got += fmt.Sprintf("%s:%d/%d ", f.Name, *f.Ended, *f.Failed)
+		got += fmt.Sprintf("%s:%d/%d ", f.Name, f.Ended, f.Failed)
 	}
 	if want := "f:6/2 g:8/0 unused:0/0 "; got != want {
 		t.Errorf("got %s, want %s", got, want)

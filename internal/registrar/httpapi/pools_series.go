@@ -131,9 +131,8 @@ func (s *poolSeries) samplesOf(name, function string, now time.Time) (samples []
 			continue
 		}
 		sample := PoolSample{Time: time.Unix(p.at, 0).UTC(), Waiting: int(p.waiting), Running: int(p.running), Partial: p.isPartial}
-		if p.knows(function) {
-			sample.JobCounts = jobCountsOf(sumOf(p.ends, function))
-		}
+		sample.JobCounts = jobCountsOf(sumOf(p.ends, function))
+		sample.Uncounted = !p.knows(function)
 		// A negative wait means that it is unknown.
 		if p.waitMS >= 0 {
 			sample.WaitSeconds = new(float64(p.waitMS) / 1000)
@@ -175,7 +174,7 @@ func (s *poolSeries) recentGoNames(now time.Time) (names []string) {
 
 // functionsOf returns the jobs of the last hour for each endpoint of pool, sorted by name. Current endpoints without
 // jobs are included. Counts without an endpoint are totals of the whole pool, and are left out. They may hide
-// the jobs of an endpoint that seems to have had none, so that gets no figures.
+// the jobs of an endpoint that seems to have had none, so that is marked as uncounted.
 func (s *poolSeries) functionsOf(pool *NamedPool, now time.Time) (all []PoolFunction) {
 	sums := make(map[string]work.Counts)
 	add := func(ends []work.Ends) {
@@ -196,10 +195,8 @@ func (s *poolSeries) functionsOf(pool *NamedPool, now time.Time) (all []PoolFunc
 	hasUnnamed := sums[""].Ended > 0
 	delete(sums, "")
 	for name, sum := range sums {
-		f := PoolFunction{Name: name}
-		if sum.Ended > 0 || !hasUnnamed {
-			f.JobCounts = jobCountsOf(sum)
-		}
+		f := PoolFunction{name, jobCountsOf(sum)}
+		f.Uncounted = sum.Ended == 0 && hasUnnamed
 		all = append(all, f)
 	}
 	slices.SortFunc(all, func(a, b PoolFunction) int { return cmp.Compare(a.Name, b.Name) })

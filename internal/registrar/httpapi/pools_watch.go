@@ -179,7 +179,7 @@ func (w *poolWatch) withSums(pools []NamedPool) []NamedPool {
 // missed. mu is held.
 func (w *poolWatch) sumSince(p *NamedPool, after time.Time) *JobCounts {
 	sum := w.series.sumSince(p.Name, after)
-	if sum != nil && *sum.Ended == 0 && w.missed.has(p, after) {
+	if sum != nil && sum.Ended == 0 && w.missed.has(p, after) {
 		return nil
 	}
 	return sum

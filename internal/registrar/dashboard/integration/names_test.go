@@ -70,7 +70,7 @@ func TestPage_showsNoInternalNames(t *testing.T) {
 func TestPage_plotsTheJobsOfAFunction(t *testing.T) {
 	t.Parallel()
 	site := withAnswer(t, "/v1/pools", func(r *http.Request) any {
-		counts := map[string]httpapi.JobCounts{"": {Ended: new(int64(600)), Failed: new(int64(0))}, "<b>ocr": {Ended: new(int64(30)), Failed: new(int64(3)), RunWaitSeconds: new(25.0)}}
+		counts := map[string]httpapi.JobCounts{"": {Ended: 600}, "<b>ocr": {Ended: 30, Failed: 3, RunWaitSeconds: new(25.0)}}
 		return httpapi.Pools{Pools: []httpapi.NamedPool{{
 			Name: "docs", LastHour: new(counts[""]), Functions: []httpapi.PoolFunction{{Name: "<b>ocr", JobCounts: counts["<b>ocr"]}},
 			History: []httpapi.PoolSample{{Time: time.Now(), JobCounts: counts[r.FormValue("function")]}},

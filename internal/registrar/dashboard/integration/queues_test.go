@@ -21,7 +21,9 @@ func TestPage_showsQueuedRunsOrThatTheyAreUnknown(t *testing.T) {
 	for i := range 360 {
 		if i < 100 || i > 130 {
 			at := time.Now().Add(time.Duration(i-360) * 10 * time.Second)
-			model.History = append(model.History, httpapi.PoolSample{Time: at, Waiting: i * i / 65, WaitSeconds: new(25 * float64(i))})
+			model.History = append(model.History, httpapi.PoolSample{
+				Time: at, Waiting: i * i / 65, WaitSeconds: new(25 * float64(i)), JobCounts: httpapi.JobCounts{Uncounted: true},
+			})
 		}
 	}
 	var isGone atomic.Bool

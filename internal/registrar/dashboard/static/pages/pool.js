@@ -90,7 +90,7 @@ function aboutFunction(pool, f) {
     warning(!listed && running.length === 0 && !pool.uncounted && (isGo(pool) ? 'No job of this function has been counted' : 'This pool reports no function of that name')),
     figures(['running', isWhole || running.length === 0 ? known(isWhole && running.length) : `${number(running.length)}+`, 'running'],
       queued && ['waiting', number(queued.waiting - queued.later), 'waiting in the queue'], queued?.later > 0 && ['later', number(queued.later), 'not due'],
-      queued?.oldest && ['longest', duration(since(queued.oldest)), 'longest wait in the queue'], ...sums(pool.last_hour && listed, jobWords)),
+      queued?.oldest && ['longest', duration(since(queued.oldest)), 'longest wait in the queue'], ...sums(pool.last_hour && !listed?.uncounted ? listed : undefined, jobWords)),
     el('div', { className: 'halves', data: { key: 'plots' } }, rates(history, jobWords), durations(history),
       plotOf('run-wait', 'Mean wait of its runs', history, 'run_wait_seconds', waits, seconds),
       plotOf('wait', `Longest wait for any function of ${poolName(pool.name)}`, history, 'wait_seconds', waits, seconds)),
@@ -107,7 +107,7 @@ const durations = (history) => plotOf('duration', 'Mean duration', history, 'mea
 function rates(history, words) {
   const samples = history.map((s, i) => {
     const minutes = Math.max(10_000, i > 0 ? Date.parse(s.time) - Date.parse(history[i - 1].time) : 0) / 60_000;
-    return s.ended === undefined ? { time: s.time } : { time: s.time, ended: Math.round(s.ended / minutes), failed: Math.round(s.failed / minutes) };
+    return s.uncounted ? { time: s.time } : { time: s.time, ended: Math.round(s.ended / minutes), failed: Math.round(s.failed / minutes) };
   });
   const rate = (id, title, member) => plotOf(id, title, samples, member, depths, number) || card(id, title, undefined, note('There are no counts yet.'));
   return [rate('rate', words.rate, 'ended'), rate('failure-rate', words.failures, 'failed')];
@@ -116,9 +116,9 @@ function rates(history, words) {
 function functions(pool) {
   const columns = { command: 'Function', running: 'Ended', waiting: 'Failed', memory: 'Mean duration', cpu: 'Mean wait of runs' };
   const figure = (text, what) => [text, el('span', { className: 'narrow' }, ` ${what}`)];
-  const isCounted = Boolean(pool.last_hour);
+  const isCounted = (f) => Boolean(pool.last_hour) && !f.uncounted;
   return pool.functions && card('functions', 'Functions in the last hour', undefined, table(columns, pool.functions, (f) => [
-    f.name, poolLink(pool.name, f.name), figure(known(isCounted && f.ended), 'ended'), figure(known(isCounted && f.failed), 'failed'),
+    f.name, poolLink(pool.name, f.name), figure(known(isCounted(f) && f.ended), 'ended'), figure(known(isCounted(f) && f.failed), 'failed'),
     f.mean_seconds !== undefined && figure(took(f.mean_seconds), 'each'), f.run_wait_seconds !== undefined && figure(seconds(f.run_wait_seconds), 'wait'),
   ]));
 }
