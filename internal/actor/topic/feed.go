@@ -237,7 +237,7 @@ func (f *feed) outgoing(ctx context.Context, into []record) []record {
 		return into
 	}
 	for r := range f.changed { // Dropped values are older than all in the queue, so their numbers go first.
-		into = append(into, record{kind: keyState, id: r.id, number: r.dropped, age: ageOf(r.missedAt)})
+		into = append(into, record{kind: keyState, id: r.id, number: r.dropped, age: time.Since(r.missedAt)})
 	}
 	if len(f.changed) > 0 {
 		f.changed = make(map[*route]bool) // A map that was large stays slow.
@@ -255,15 +255,7 @@ func (f *feed) outgoing(ctx context.Context, into []record) []record {
 		f.answered = f.answering
 	}
 	if f.hasEnded = f.publisher.isEnding && f.sent == f.end(); f.hasEnded {
-		return append(into, record{kind: lastRecord, age: ageOf(f.publisher.latest)})
+		return append(into, record{kind: lastRecord, age: time.Since(f.publisher.latest)})
 	}
 	return append(into, record{kind: mark, id: f.answered, number: f.sent})
-}
-
-// ageOf returns the time since t, or never if t is zero.
-func ageOf(t time.Time) time.Duration {
-	if t.IsZero() {
-		return never
-	}
-	return time.Since(t)
 }

@@ -208,11 +208,10 @@ func (m *member) endStart(failure error) {
 	m.started.notify()
 }
 
-// awaitStart returns the outcome of the start, or the cause of ctx. The mutex is held, and released during the wait.
+// awaitStart waits until the start is over or ctx is done, and returns why the start has failed, if it has. The mutex is
+// held, and released during the wait.
 func (m *member) awaitStart(ctx context.Context) error {
-	if !m.hub.await(ctx, &m.started, func() bool { return m.isReady || m.failure != nil }) {
-		return context.Cause(ctx)
-	}
+	m.hub.await(ctx, &m.started, func() bool { return m.isReady || m.failure != nil })
 	return m.failure
 }
 

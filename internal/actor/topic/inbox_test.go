@@ -47,3 +47,19 @@ func TestBudget_cutsTheLargestBacklog(t *testing.T) {
 		t.Errorf("%d small and %d large values are left", len(small.entries), len(large.entries))
 	}
 }
+
+func TestInbox_keepsNothingThatNobodyWillRead(t *testing.T) {
+	t.Parallel()
+	k := &inbox{budget: newBudget(maxTotal), tally: new(tally)}
+	k.put([]byte("before the first subscription has begun"))
+	if k.budget.total != 0 {
+		t.Errorf("%d bytes wait for nobody", k.budget.total)
+	}
+	c := k.addCursor()
+	for range 100 {
+		k.put(nil)
+	}
+	if got := k.take(&c, nil); len(got) != 100 || k.entries != nil {
+		t.Errorf("%d of 100 values were taken, and the inbox keeps room for %d", len(got), cap(k.entries))
+	}
+}

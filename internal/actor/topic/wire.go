@@ -33,7 +33,7 @@ const (
 	lastRecord // The publisher has ended. age is that of its last value of any key.
 )
 
-// never is the age of a value that was not published.
+// never is the age of a value that was not published. It is what [time.Since] returns for the zero time.
 const never = time.Duration(math.MaxInt64)
 
 // An author is the term that has published a value, or zero.

@@ -3,7 +3,11 @@ package topic
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
+	"errors"
+	"math"
 	"reflect"
+	"slices"
 	"testing"
 )
 
@@ -23,4 +27,14 @@ func FuzzRecord(f *testing.F) {
 			t.Errorf("%+v has become %+v: %v", r, again, err)
 		}
 	})
+}
+
+func TestReadRecord_refusesAnAgeOrSizeThatWouldBeNegative(t *testing.T) {
+	t.Parallel()
+	huge := binary.AppendUvarint(nil, math.MaxInt64+1)
+	for _, data := range [][]byte{slices.Concat([]byte{4, 1, 2}, huge, []byte{4, 5, 0}), slices.Concat([]byte{4, 1, 2, 3, 4, 5}, huge)} {
+		if r, err := readRecord(bufio.NewReader(bytes.NewReader(data)), maxKey); !errors.Is(err, errMalformed) {
+			t.Errorf("%v was read as %+v, %v", data, r, err)
+		}
+	}
 }
