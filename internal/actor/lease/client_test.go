@@ -279,3 +279,30 @@ func TestClient_takesManyLongNamesOnANarrowBus(t *testing.T) {
 		}
 	})
 }
+
+func TestTry_refusesASecondTermOnTheSameNode(t *testing.T) {
+	t.Parallel()
+	inWorld(t, 1, func(w *world, _ []*lease.Server) {
+		c := w.client("a")
+		first := w.take(c, "x")
+		_, err := c.Try(w.t.Context(), "x", nil)
+		if r, ok := errors.AsType[*lease.RefusalError](err); !ok || r.Reason != lease.Held || r.Holder.Name != "a" || !first.IsValid() {
+			w.t.Errorf("the second claim ends with %v, and the first term is valid: %v", err, first.IsValid())
+		}
+	})
+}
+
+func TestRelease_ofAnEarlierTermLeavesTheNextOneAlone(t *testing.T) {
+	t.Parallel()
+	inWorld(t, 1, func(w *world, _ []*lease.Server) {
+		c := w.client("a")
+		first := w.take(c, "x")
+		first.Release("done")
+		second := w.take(c, "x")
+		first.Release("done again")
+		pass(2 * lease.Default)
+		if !second.IsValid() {
+			w.t.Error("the second term is over")
+		}
+	})
+}

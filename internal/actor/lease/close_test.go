@@ -31,6 +31,7 @@ func TestClose_givesBackAClaimThatIsUnderWay(t *testing.T) {
 		go func() { _, _ = c.Try(context.Background(), "late", nil) }()
 		synctest.Wait()
 		c.Close(w.t.Context())
+		c.Close(w.t.Context()) // A second call does nothing.
 		if _, err := c.Try(w.t.Context(), "y", nil); !errors.Is(err, fault.ErrClosed) {
 			w.t.Errorf("a claim after Close: %v", err)
 		}

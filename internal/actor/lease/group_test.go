@@ -46,6 +46,18 @@ func TestRule11_aVoterThatWasReplacedDoesNotCount(t *testing.T) {
 	b.refused("x", NoMajority, "a", "b")
 }
 
+func TestRule11_aVoterThatShouldJoinOthersIsNoMajorityAlone(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	x := b.hold(b.node(), "x")
+	delete(b.voters, "a") // It may still run, and give the name to another node.
+	b.start("b", 0, 0).group.hasOthers = true
+	b.pass(2 * Default)
+	if x.state != lost {
+		t.Error("the term goes on")
+	}
+}
+
 func TestRule12_aGroupShrinksOnlyWhenOldPromisesAreOver(t *testing.T) {
 	t.Parallel()
 	const wait = 13 * time.Second
@@ -124,6 +136,34 @@ func TestRoll_advisesARestartOnlyIfThatShrinksTheGroup(t *testing.T) {
 		got := err.Error()
 		if !strings.Contains(got, "start b again") || strings.Contains(got, "restart a") != want {
 			t.Errorf("--voters %d: %s", voters, got)
+		}
+	}
+}
+
+func TestRoll_givesNoAdviceFromANumberThatIsUnknownOrOutdated(t *testing.T) {
+	t.Parallel()
+	unknown, outdated := newGroup("a", 0, true), newGroup("a", 3, true)
+	unknown.look(0, Default, Others{Alive: []string{"b"}})
+	outdated.look(0, Default, Others{List: serverlist.List{Names: []string{"a"}, Size: 1}})
+	for want, g := range map[string]*group{"does not know how many": &unknown, "has become shorter": &outdated} {
+		if got := new(roll).problems(time.Minute, g); len(got) != 1 || !strings.Contains(got[0].Error(), want) {
+			t.Errorf("the problems are %q, want only one with %q", got, want)
+		}
+	}
+}
+
+func TestRoll_asksOnlyOtherVotersAndOnlyNowAndThen(t *testing.T) {
+	t.Parallel()
+	for want, others := range map[int][]string{0: nil, 5: {"b"}} {
+		g, r, asked := newGroup("a", 3, false), roll{answers: make(map[string]heard)}, 0
+		g.look(0, Default, Others{Alive: others})
+		for now := tickInterval; now <= 5*rollInterval; now += tickInterval {
+			if r.update(now, &g) {
+				asked++
+			}
+		}
+		if asked != want {
+			t.Errorf("beside %q, it asks %d times, want %d", others, asked, want)
 		}
 	}
 }

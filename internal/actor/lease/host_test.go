@@ -437,8 +437,12 @@ func TestRule25_anUnreadableStateCountsAsNone(t *testing.T) {
 	b, first := newHostBench(t)
 	b.stop(first)
 	b.db.history[len(b.db.history)-1].State = []byte{0xff}
+	begun := b.now
 	if got := b.wait(b.next()); got != fullWait {
 		t.Errorf("it waits for %v, want %v", got, fullWait)
+	}
+	if watched := b.now - begun; watched < hostLease {
+		t.Errorf("it takes the row after %v, before the lease of its host is over", watched)
 	}
 }
 

@@ -23,6 +23,22 @@ func TestHolder_aDeadVotersOldGroupEndsNoLease(t *testing.T) {
 	}
 }
 
+// a and b have replaced each other in their groups. c counts both, but has not granted the name.
+func TestRule11_aVoterWithoutTheNameJoinsNoGroups(t *testing.T) {
+	t.Parallel()
+	h, claimed := new(holder), new(term)
+	for name, members := range map[string][]string{"a": {"a", "c", "d"}, "b": {"b", "c", "d"}, "c": {"a", "b", "c"}} {
+		b := ballot{peer: &peer{name: name, voters: 3, size: 3, members: members}}
+		if name != "c" {
+			b.granted = &grant{until: time.Minute}
+		}
+		h.peers, claimed.ballots = append(h.peers, b.peer), append(claimed.ballots, b)
+	}
+	if until := h.extend(claimed); until > 0 {
+		t.Errorf("the node has a lease until %v", until)
+	}
+}
+
 func TestRule14_onlyEarlierTermsKeepTheLeaseOfASmallerGroup(t *testing.T) {
 	t.Parallel()
 	h := new(holder)

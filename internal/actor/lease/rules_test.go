@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/tandem-actors/tandem/identity"
 )
 
 func TestRule1_aVoterGrantsANameToOneLessee(t *testing.T) {
@@ -11,6 +13,35 @@ func TestRule1_aVoterGrantsANameToOneLessee(t *testing.T) {
 	b := newBench(t, "a")
 	b.hold(b.node(), "x")
 	b.refused("x", Held)
+}
+
+func TestRule1_aNameThatIsGivenBackBeforeItsClaimStaysFree(t *testing.T) {
+	t.Parallel()
+	b := newBench(t, "a")
+	n := b.node()
+	b.hold(n, "kept")
+	n.take(b.now, "first", false) // The next claim waits for the answer to this one.
+	n.release(b.now, n.take(b.now, "x", false), "")
+	b.pass(time.Second)
+	b.once("x")
+}
+
+func TestHolder_eachClaimHasItsOwnTime(t *testing.T) {
+	t.Parallel()
+	h := newHolder(identity.NodeID{}, Default, MaxMargin)
+	early, late := h.take(0, "early", false), h.take(h.round(), "late", false)
+	h.tick(early.deadline)
+	if early.state != released || late.state != taking {
+		t.Errorf("when the first claim times out, the states are %d and %d", early.state, late.state)
+	}
+}
+
+// A node that starts may claim 100,000 names at once.
+func TestHolder_aNewClaimCostsNoVisitToThoseUnderWay(t *testing.T) {
+	t.Parallel()
+	h := newHolder(identity.NodeID{}, Default, MaxMargin)
+	h.take(0, "first", false).attempt = nil // A visit would panic.
+	h.take(1, "second", false)
 }
 
 func TestRule3_aLeaseCountsFromTheRequest(t *testing.T) {

@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/link/finding"
+	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -227,6 +229,70 @@ func TestShared_everyCopyShowsTheLeases(t *testing.T) {
 		}
 		if h, err := f.client().Ask(f.Context(), "0"); h.Holder != c.cfg.Node || err != nil {
 			f.Errorf("the holder is %v, with the error %v", h, err)
+		}
+	})
+}
+
+func TestShared_theHostShowsTheLeasesWithoutItsBus(t *testing.T) {
+	t.Parallel()
+	inFleet(t, func(f *fleet) {
+		a := f.start("a")
+		f.hold(f.client(), "x")
+		if err := a.cfg.Bus.Close(); err != nil {
+			f.Fatal(err)
+		}
+		if list, _, err := a.List(f.Context(), "", 0); len(list) != 1 || err != nil {
+			f.Errorf("it lists %v, with the error %v", list, err)
+		}
+	})
+}
+
+func TestShared_aListHasNoGapAndComesFromOneAnswer(t *testing.T) {
+	t.Parallel()
+	inFleet(t, func(f *fleet) {
+		f.change(func() { f.isCut["b"] = true }) // So it does not become the host.
+		b, host := f.start("b"), f.bus()
+		_, err := host.Subscribe(listSubject("r"), "", func(_, reply string, _ []byte) {
+			send := func(name string, try, offset int) {
+				part := listPart{Leases: []Lease{{Name: name}}, Try: try, Offset: offset, Count: 2}
+				if err := host.Publish(reply, "", must.Get(listEncoding.Marshal(part))); err != nil {
+					f.Error(err)
+				}
+			}
+			send("after a lost part", 1, 1)
+			send("x", 2, 0)
+			send("of another answer", 3, 1)
+			send("y", 2, 1)
+		})
+		if err != nil {
+			f.Fatal(err)
+		}
+		if list, _, err := b.List(f.Context(), "", 0); err != nil || len(list) != 2 || list[0].Name+list[1].Name != "xy" {
+			f.Errorf("it lists %+v, with the error %v", list, err)
+		}
+	})
+}
+
+// A lastWriteTable loses its database right after it has freed the row.
+type lastWriteTable struct{ fleetTable }
+
+func (t lastWriteTable) Write(ctx context.Context, run string, row Row) (bool, error) {
+	t.change(func() { t.isCut[t.name] = row.Host == 0 })
+	return t.fleetTable.Write(ctx, run, row)
+}
+
+func TestRule24_aHostThatHasFreedTheRowNeedsItsDatabaseNoMore(t *testing.T) {
+	t.Parallel()
+	inFleet(t, func(f *fleet) {
+		var log testkit.Log
+		a, err := Share(SharedConfig{Bus: f.bus(), Realm: "r", Name: "a", Table: lastWriteTable{fleetTable{f, "a"}}, Logger: log.Logger()})
+		if err != nil {
+			f.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		a.Close(f.Context())
+		if !f.isCut["a"] || log.String() != "" {
+			f.Errorf("it has freed the row: %v, and logged: %s", f.isCut["a"], &log)
 		}
 	})
 }
