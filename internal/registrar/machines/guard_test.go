@@ -40,12 +40,15 @@ type gate struct {
 	isNeeded bool
 	excluded string // A login for which no machine may work.
 	lookups  atomic.Int64
+	claims   atomic.Int64 // How often a node was asked whether it works for an owner.
 	answers  chan []byte
 }
 
 func (g *gate) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
 	if subject == g.guard.lookupSubject() {
 		g.lookups.Add(1)
+	} else {
+		g.claims.Add(1)
 	}
 	return g.MemoryBus.Request(ctx, subject, data)
 }
@@ -250,6 +253,42 @@ func TestGuard_M8_opensOnlyTheOwnersThatANodeNames(t *testing.T) {
 	})
 }
 
+// claim lets the node of the machine name an owner.
+func (g *gate) claim(owner string) {
+	g.t.Helper()
+	if _, err := owners.Claim(g, "default", machineNode, owner); err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+func TestGuard_M8_asksANodeOnceForEachOwner(t *testing.T) {
+	atGate(t, func(g *gate) {
+		g.claim("shop")
+		for range 3 {
+			g.want("handled", "owned", machineInbox, []byte("shop"))
+		}
+		if got := g.claims.Load(); got != 1 {
+			g.t.Errorf("the node was asked %d times", got)
+		}
+	})
+}
+
+func TestGuard_M8_opensNoWorkOfAnUnnamedToken(t *testing.T) {
+	atGate(t, func(g *gate) {
+		g.claim("token-1234")
+		g.want("refused", "owned", machineInbox, []byte("token-1234"))
+	})
+}
+
+func TestGuard_M8_refusesAQuestionThatItCanReadOnlyInPart(t *testing.T) {
+	atGate(t, func(g *gate) {
+		const by, limit = 2, 5 // Keys of a [journal.RunQuery].
+		g.claim("shop")
+		g.want("handled", "runs", machineInbox, queue.Marshal(map[int]any{by: "shop", limit: 1}))
+		g.want("refused", "runs", machineInbox, queue.Marshal(map[int]any{by: "shop", limit: "no number"}))
+	})
+}
+
 func TestGuard_M8_opensOnlyTheSchedulesOfTheDefaultOwner(t *testing.T) {
 	list := func(owner string) *queue.ScheduleRequest {
 		return &queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: owner}}
@@ -272,6 +311,9 @@ func TestGuard_M8_opensOnlyTheSchedulesOfTheDefaultOwner(t *testing.T) {
 		}
 		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Schedule: list("go"), Status: true}))
 		g.want("refused", "runs", machineInbox, queue.Marshal(journal.RunQuery{By: "go"}))
+		// The history would drop the key that makes this a request about schedules.
+		g.want("refused", "history", machineInbox, queue.Marshal(map[int]any{1: journal.RunQuery{By: "go"}, 40: list("go")}))
+		g.want("refused", "failures", machineInbox, queue.Marshal(map[int]any{2: map[string]string{"By": "go"}, 40: list("go")}))
 		g.excluded = "go"
 		g.want("closed", "queue", machineInbox, queue.Marshal(request050{Schedule: list("go")}))
 		g.want("closed", "queue", machineInbox, queue.Marshal(request050{Schedule: put("go", "go/ann")}))

@@ -67,6 +67,31 @@ func tryExpiry(w *world, hinder func(*world, discovery.NodeRecord)) {
 	}
 }
 
+func TestTracker_M6_expiryEndsNoNodeThatIsBackWithANewKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	spot, s := w.add("spot"), w.server()
+	s.connect("spot", spot.Hash, serving(spot.Hash, "p"))
+	s.round()
+	s.labels = nil
+	if err := w.service.State.Expire([]*enroll.Machine{&spot}); err != nil {
+		t.Fatal(err)
+	}
+	s.round()
+	if len(w.nodes) != 1 || len(w.lost) > 0 || w.notes[noteID(&spot)].Data != nil {
+		t.Errorf("the nodes are %v, the runs of %v are lost, and the record is %s", w.nodes, w.lost, w.notes[noteID(&spot)].Data)
+	}
+}
+
+func TestTracker_M6_leavesTheStoreAloneWithoutEphemeralMachines(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.add("kept")
+	if w.server().expire(t.Context(), time.Now()); w.reads > 0 {
+		t.Errorf("it reads the store %d times", w.reads)
+	}
+}
+
 func TestAbsences_M6_countOnlyTimeWithASoundView(t *testing.T) {
 	t.Parallel()
 	var a absences
@@ -97,6 +122,39 @@ func TestTracker_M5_namesANodeThatDoesNotObey(t *testing.T) {
 		got, err := s.SetCordon(t.Context(), gpu.ID(), c)
 		if err != nil || len(got.Unconfirmed) != 1 || got.Unconfirmed[0].Name != "old" {
 			t.Errorf("the cordon says %+v, %v", got, err)
+		}
+	})
+}
+
+func TestTracker_M5_cordonsNoUnknownOrRemovedMachine(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	removed, s := w.add("removed"), w.server()
+	s.remove(removed)
+	for _, id := range []string{"unknown", removed.ID()} {
+		if _, err := s.SetCordon(t.Context(), id, enroll.Cordon{IsOn: true}); !errors.Is(err, enroll.ErrNoMachine) {
+			t.Errorf("the cordon of %s ends with %v", id, err)
+		}
+	}
+}
+
+func TestTracker_M5_tellsANodeThatHasNotDescribedItself(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, node, told := newWorld(t), identity.New(), 0
+		w.bus = tappedBus{w.bus, func(subject string) {
+			if subject == enroll.PolicySubject("default", node.String()) {
+				told++
+			}
+		}}
+		gpu, s := w.add("gpu"), w.server()
+		s.labels = []string{Login{node, gpu.Hash}.Label()}
+		s.round()
+		if s.sendCordons(); told > 0 {
+			t.Error("the node hears of a cordon that its machine has never had")
+		}
+		if _, err := s.SetCordon(t.Context(), gpu.ID(), enroll.Cordon{IsOn: true, By: "alice"}); err != nil || told == 0 {
+			t.Errorf("the node is told %d times, and the error is %v", told, err)
 		}
 	})
 }

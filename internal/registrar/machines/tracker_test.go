@@ -28,6 +28,7 @@ type world struct {
 	left    identity.UUID // The node that has announced its shutdown.
 	failure error
 	busy    identity.UUID // The node that has an open run.
+	reads   int           // Of the records.
 	onWrite func()        // It is called once, before the next write.
 }
 
@@ -64,6 +65,7 @@ func (w *world) Evict(_ context.Context, target discovery.EvictTarget) (discover
 }
 
 func (w *world) MachineNotes(_ context.Context, ids []identity.UUID) (notes []history.MachineNote, _ error) {
+	w.reads++
 	for _, id := range ids {
 		notes = append(notes, history.MachineNote{ID: id, Revision: w.notes[id].Revision, Data: w.notes[id].Data})
 	}
@@ -255,6 +257,26 @@ func TestTracker_listsNoClientsInAClusterWithoutMachines(t *testing.T) {
 	s.round()
 	if s.listed > 0 {
 		t.Errorf("a round lists the clients %d times", s.listed)
+	}
+}
+
+// An empty list would tell the nodes nothing.
+func TestTracker_tellsNodesOfTheServersOnceItKnowsThem(t *testing.T) {
+	t.Parallel()
+	w, told := newWorld(t), 0
+	w.bus = tappedBus{w.bus, func(string) { told++ }}
+	gpu, s := w.add("gpu").Hash, w.server()
+	s.connect("gpu", gpu, serving(gpu, "p"))
+	s.round()
+	if s.sendServers(); told != 0 {
+		t.Error("a server that has not announced itself sends a list")
+	}
+	if err := w.service.Announce(enroll.Server{Name: "a"}); err != nil {
+		t.Fatal(err)
+	}
+	s.sendServers()
+	if s.sendServers(); told != 1 {
+		t.Errorf("the node gets the list %d times, want once", told)
 	}
 }
 
