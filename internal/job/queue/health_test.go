@@ -3,6 +3,7 @@ package queue_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
@@ -30,6 +31,24 @@ func TestProblems_areThoseThatNeedAnOperator(t *testing.T) {
 		got := c.status.Problems()
 		if len(got) != min(1, len(c.want)) || !strings.Contains(strings.Join(got, ""), c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestAge_isZeroUnlessADueRunWaits(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(100, 0)
+	for _, c := range []struct {
+		queue.Queue
+		want time.Duration
+	}{
+		{queue.Queue{Waiting: 1, Oldest: now.Add(-time.Minute)}, time.Minute},
+		{queue.Queue{Waiting: 1, Oldest: now.Add(time.Minute)}, 0}, // The dispatcher's clock is ahead.
+		{queue.Queue{Waiting: 1, Later: 1}, 0},
+		{queue.Queue{Running: 1, Oldest: now.Add(-time.Minute)}, 0},
+	} {
+		if got := c.Age(now); got != c.want {
+			t.Errorf("the age of %+v is %v, want %v", c.Queue, got, c.want)
 		}
 	}
 }

@@ -1,10 +1,13 @@
 package queue_test
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestParseID_refusesOnlyWhatTheClusterNeeds(t *testing.T) {
@@ -33,5 +36,45 @@ func TestParseID_refusesOnlyWhatTheClusterNeeds(t *testing.T) {
 		if _, err := queue.ParseID(text); err == nil {
 			t.Errorf("%s is accepted", text)
 		}
+	}
+}
+
+func TestParseID_saysWhatAnIDLooksLike(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"", "order-7", "d41d8cd98f00b204e9800998ecf8427z"} {
+		if _, err := queue.ParseID(text); err == nil || !strings.Contains(err.Error(), "not a UUID") {
+			t.Errorf("%q gets %v", text, err)
+		}
+	}
+}
+
+func TestNewSortID_isOnlyForARunWhoseIDDoesNotTellItsArrival(t *testing.T) {
+	t.Parallel()
+	id := identity.New()
+	future := id
+	future[0]++
+	for name, c := range map[string]struct {
+		id   identity.UUID
+		age  time.Duration
+		want bool
+	}{
+		"a new id":    {id, queue.MaxIDSkew, false},
+		"an old id":   {id, 2 * queue.MaxIDSkew, true},
+		"a future id": {future, 0, true},
+		"no time":     {identity.UUID{6: 0x40, 15: 1}, 0, true},
+	} {
+		if got := queue.NewSortID(c.id, identity.Born(c.id).Add(c.age)); (got != identity.UUID{}) != c.want {
+			t.Errorf("%s: got %v, want a sort id: %t", name, got, c.want)
+		}
+	}
+}
+
+// A client may give a run and a call the same id.
+func TestRecordID_keepsACallFromReplacingARun(t *testing.T) {
+	t.Parallel()
+	id := identity.New()
+	ofRun, ofCall := queue.RecordID(&journal.Run{ID: id}), queue.RecordID(&journal.Run{ID: id, Call: true})
+	if ofRun != id || ofCall == id || ofCall != queue.CallID(id) {
+		t.Errorf("with the id %v, the record of a run has %v, and that of a call %v", id, ofRun, ofCall)
 	}
 }

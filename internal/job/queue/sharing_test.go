@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -20,8 +21,9 @@ type slowQueue struct {
 	journal.Bus
 	level, maxPayload int
 
-	mu     sync.Mutex
-	counts []int // Of the starts in each message that it has understood.
+	mu      sync.Mutex
+	counts  []int // Of the starts in each message that it has understood.
+	strange int   // How many messages it has taken for pings, because its level is too low.
 }
 
 func (q *slowQueue) MaxPayload() int { return q.maxPayload }
@@ -29,8 +31,11 @@ func (q *slowQueue) MaxPayload() int { return q.maxPayload }
 func (q *slowQueue) Request(ctx context.Context, _ string, data []byte) ([]byte, error) {
 	time.Sleep(time.Millisecond)
 	r, _, err := queue.DecodeRequest(data)
-	if err != nil || ctx.Err() != nil || len(data) > q.maxPayload {
+	if err != nil || ctx.Err() != nil {
 		return nil, errors.New("no answer")
+	}
+	if len(data) > q.maxPayload {
+		return nil, &fault.TooLarge{Size: len(data), Limit: q.maxPayload}
 	}
 	if add, ok := r.(*queue.Add); ok && add.Record.Run.Label == "lost" {
 		<-ctx.Done()
@@ -42,7 +47,9 @@ func (q *slowQueue) Request(ctx context.Context, _ string, data []byte) ([]byte,
 	if add, ok := r.(*queue.Add); ok {
 		a.Run, q.counts = new(add.Queued()), append(q.counts, 1)
 	}
-	if adds, ok := r.(*queue.Adds); ok && q.level >= 5 {
+	if adds, ok := r.(*queue.Adds); ok && q.level < 5 {
+		q.strange++
+	} else if ok {
 		q.counts = append(q.counts, len(adds.All))
 		for _, data := range adds.All {
 			var add queue.Add
@@ -129,6 +136,9 @@ func TestStarts_shareMessagesAsFarAsTheyMay(t *testing.T) {
 			if largest := slices.Max(q.counts); sum != 300 || largest < tt.least || largest > tt.most {
 				t.Errorf("%s: the messages have %v starts", name, q.counts)
 			}
+			if tt.level < queue.Level && q.strange > 0 {
+				t.Errorf("%s: the dispatcher has got %d messages that it does not know", name, q.strange)
+			}
 		})
 	}
 }
@@ -176,6 +186,19 @@ func TestStarts_doNotWaitForALostRequest(t *testing.T) {
 		}
 		if lost() == nil || opener() == nil {
 			t.Error("a start without an answer has succeeded")
+		}
+	})
+}
+
+func TestStart_thatIsTooLargeToShareIsShortenedLikeALoneOne(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		q := &slowQueue{level: queue.Level, maxPayload: 64 << 10}
+		c := clientOf(t, q)
+		others := crowd(t.Context(), c, "")
+		_, err := c.Ask(t.Context(), &queue.Add{Record: journal.RunRecord{Args: make([]byte, q.maxPayload)}})
+		if err := errors.Join(err, others()); err != nil {
+			t.Error(err)
 		}
 	})
 }
