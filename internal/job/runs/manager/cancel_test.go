@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -134,4 +135,22 @@ func TestKeptCancels_areFetchedAgainAfterAFailure(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		w.is(run, "canceled by far: requested")
 	})
+}
+
+// Until the dispatcher knows, a start with the same text would get the canceled run.
+func TestCancel_isReportedOnceForAUniqueRun(t *testing.T) {
+	t.Parallel()
+	for unique, want := range map[string]int{"": 0, "deploy": 1} {
+		inWorld(t, Limits{}, func(w *world) {
+			d := w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000"), Options: runopt.Options{Unique: unique}})
+			d.heard()
+			for range 2 {
+				_, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: d.run.ID})
+				w.must(err)
+			}
+			if d.heard(); len(d.cancels()) != want {
+				w.Errorf("with the text %q, the dispatcher gets %+v", unique, d.cancels())
+			}
+		})
+	}
 }

@@ -24,18 +24,21 @@ type dispatcher struct {
 	stall   time.Duration // How long that answer takes, whatever its deadline is.
 	latency time.Duration // How long each request takes to arrive.
 
+	mayMismatch bool
+
 	mu         sync.Mutex // Guards what follows.
 	waiting    queue.Waiting
 	isAssigned bool
 	returned   []queue.Return
 	ended      []journal.RunRecord
 	renewals   int
-	isAway     bool            // It answers nothing.
-	hasVerdict bool            // It renews no run.
-	delay      time.Duration   // How long the answer to a renewal takes.
-	left       int             // How many more runs it says that it has.
-	retries    bool            // No end is final.
-	requests   []queue.Request // All that it has answered.
+	isAway     bool             // It answers nothing.
+	hasVerdict bool             // It renews no run.
+	delay      time.Duration    // How long the answer to a renewal takes.
+	left       int              // How many more runs it says that it has.
+	retries    bool             // No end is final.
+	need       queue.ResultNeed // Its answer for each large result.
+	requests   []queue.Request  // All that it has answered.
 }
 
 func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
@@ -43,7 +46,7 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 	var a queue.Answer
 	r, _, err := queue.DecodeRequest(data)
 	d.mu.Lock()
-	isAway, delay := d.isAway, d.delay
+	isAway, delay, need := d.isAway, d.delay, d.need
 	d.mu.Unlock()
 	if isAway {
 		return nil, errors.New("no server")
@@ -57,6 +60,12 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 	}
 	if r, ok := r.(queue.CancelRuns); ok {
 		a.Run = &journal.Run{ID: r.Cancel.Run, State: journal.RunCanceled}
+	}
+	if r, ok := r.(*queue.Add); ok {
+		a.Run = new(r.Queued())
+	}
+	if r, ok := r.(*queue.OfferResults); ok {
+		a.Needs = slices.Repeat([]queue.ResultNeed{need}, len(r.Copies))
 	}
 	if len(a.Assigned) > 0 {
 		time.Sleep(d.stall)
@@ -83,7 +92,7 @@ func (d *dispatcher) exchange(x *queue.Exchange) queue.Answer {
 	}
 	if len(x.Wants) > 0 && !d.isAssigned {
 		d.isAssigned = true
-		a.Assigned = []queue.Assignment{{Run: d.run, Waiting: d.waiting}}
+		a.Assigned = []queue.Assignment{{Run: d.run, Waiting: d.waiting, MayMismatch: d.mayMismatch}}
 		x.Wants[0].Enforces.Apply(&a.Assigned[0].Run, &d.waiting)
 	}
 	return a
@@ -119,12 +128,20 @@ func (d *dispatcher) asked() []queue.Request {
 	return slices.Clone(d.requests)
 }
 
+// requestsOf returns the requests of one kind that d has answered so far.
+func requestsOf[R queue.Request](d *dispatcher) (all []R) {
+	for _, r := range d.asked() {
+		if r, ok := r.(R); ok {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
 // wants returns the wants of all exchanges so far.
 func (d *dispatcher) wants() (all []queue.Want) {
-	for _, r := range d.asked() {
-		if x, ok := r.(*queue.Exchange); ok {
-			all = append(all, x.Wants...)
-		}
+	for _, x := range requestsOf[*queue.Exchange](d) {
+		all = append(all, x.Wants...)
 	}
 	return all
 }
@@ -160,6 +177,12 @@ func (w *world) offer(endpoint string, stall time.Duration) *dispatcher {
 
 // offerSpec offers the manager a private run of spec, after it has called prepare.
 func (w *world) offerSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatcher {
+	defer w.offerRuns("alice", 1, spec.Endpoint)
+	return w.queueSpec(spec, prepare...)
+}
+
+// queueSpec is offerSpec without the offer.
+func (w *world) queueSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatcher {
 	spec.Unattended = runs.Forever
 	q := queue.ClientOf(w.far.Journal())
 	d := &dispatcher{Bus: q.Bus}
@@ -172,7 +195,6 @@ func (w *world) offerSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatch
 		f(d)
 	}
 	q.Bus = d
-	w.offerRuns("alice", 1, spec.Endpoint)
 	return d
 }
 
@@ -289,6 +311,35 @@ func TestTake_splitsEndsThatExceedOneMessage(t *testing.T) {
 			if n := len(queue.EncodeRequest(r, time.Now())); n > d.MaxPayload() {
 				w.Errorf("a request has %d bytes, and the bus allows %d", n, d.MaxPayload())
 			}
+		}
+	})
+}
+
+func TestTake_asksForNothingOnceItStopsTaking(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.emptyQueue()
+		w.manager.StopTaking()
+		w.offerRuns("alice", 1, "none")
+		if d.heard(); len(d.wants()) > 0 {
+			w.Errorf("the node wants %+v", d.wants())
+		}
+	})
+}
+
+func TestTake_tellsTheHandlerOfItsOwnRetriesAndCountsNoDelayAsAWait(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		due := time.Now()
+		d := w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000")}, func(d *dispatcher) {
+			d.run.Since, d.run.NotBefore = due.Add(-time.Hour), due
+			d.run.Retries, d.waiting.HasSpare = 3, true // The last one is only for a drain.
+		})
+		d.heard()
+		r, err := w.manager.find(d.run.ID)
+		w.must(err)
+		if a := w.manager.goAttempt(r, new(job.Spec)); a.Retries != 2 || !a.Due.Equal(due) {
+			w.Errorf("the attempt has %d retries, and is due since %v; want 2 and %v", a.Retries, a.Due, due)
 		}
 	})
 }

@@ -2,13 +2,16 @@ package manager
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // withoutSlots makes the manager treat its actor like one on a node of release 0.5.0.
@@ -36,4 +39,53 @@ func TestLease_isNotGivenUnaskedToAGoActorOfAnotherNode(t *testing.T) {
 			w.Errorf("the run is %+v", run)
 		}
 	}, WithLostAfter(time.Minute))
+}
+
+func TestLease_cancelsAGoHandlerWhenItRunsOut(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offerSpec(leased)
+		d.heard()
+		d.change(func() { d.isAway = true })
+		time.Sleep(leased.LostAfter + 2*guardPoll)
+		if run := w.manager.Runs()[0]; run.State != journal.RunLost {
+			w.Errorf("the run is %s", run.Verdict())
+		}
+	}, WithVirtualTime())
+}
+
+// The next run of the group may begin then, and only the lease proves that the handler has stopped.
+func TestLease_boundsTheWaitForTheSilentNodeOfAGoActor(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		other, spec := w.cluster.Node("other"), leased
+		w.spawn(other, endpoints...)
+		spec.Group = "deploy"
+		d := w.offerSpec(spec)
+		d.heard()
+		w.cluster.Kill(other)
+		time.Sleep(spec.LostAfter - 10*time.Second)
+		if _, ended := d.heard(); len(ended) > 0 {
+			w.Errorf("within the lease, the node ends %+v", ended)
+		}
+		time.Sleep(leaseMargin + goneTimeout)
+		if _, ended := d.heard(); len(ended) != 1 || ended[0].Run.State != journal.RunLost {
+			w.Errorf("after the lease, the ends are %+v", ended)
+		}
+	}, WithVirtualTime())
+}
+
+func TestSend_isRefusedAtOnceByAGoFunctionThatWaitsForItsTurn(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		var box cluster.Mailbox
+		w.spawn(w.far, box.Serve(napper(new(atomic.Int64)))...)
+		w.start("nap", 60_000, runs.Forever)
+		d := w.offer("nap", 0)
+		time.Sleep(1250 * time.Millisecond)
+		isTaken, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte("1")}})
+		if found := w.manager.RunsWith([]identity.UUID{d.run.ID}); isTaken || err != nil || len(found) != 1 || found[0].State != journal.RunQueued {
+			w.Errorf("the input is taken: %t, %v; by then the node lists %+v", isTaken, err, found)
+		}
+	})
 }

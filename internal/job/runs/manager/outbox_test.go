@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -243,5 +244,58 @@ func TestNotes_R11_letASuccessorQueueASnoozedRunAgain(t *testing.T) {
 		if got := x.Requeues[0].Waiting.Request; !bytes.Equal(got, d.waiting.Request) {
 			w.Errorf("the request is %q, want %q", got, d.waiting.Request)
 		}
+	})
+}
+
+func TestNotes_R20_getALargeResultUnlessTheQueueHasNoUseForIt(t *testing.T) {
+	t.Parallel()
+	for _, isAway := range []bool{false, true} {
+		withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+			d := w.emptyQueue()
+			d.need = queue.ResultUnneeded
+			_, err := w.try(largeFill)
+			w.must(err)
+			d.heard()
+			d.change(func() { d.isAway = isAway }) // A step may have been queued since the last answer.
+			w.manager.noteResults(w.Context())
+			if n := len(onDisk().Results); (n == 1) != isAway {
+				w.Errorf("with the dispatcher away: %t, the notes have %d results", isAway, n)
+			}
+		})
+	}
+}
+
+// A slowStore adds a run with a large request to each assignment, and takes long to deliver that request.
+type slowStore struct{ *dispatcher }
+
+func (s slowStore) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	r, _, err := queue.DecodeRequest(data)
+	if _, ok := r.(queue.Fetch); ok {
+		time.Sleep(2 * noteTimeout)
+	}
+	answer, refused := s.dispatcher.Request(ctx, subject, data)
+	var a queue.Answer
+	if err = errors.Join(err, refused, queue.Unmarshal(answer, &a)); len(a.Assigned) > 0 {
+		large := a.Assigned[0]
+		large.Run.ID, large.Waiting.Parts = identity.New(), []identity.UUID{identity.New()}
+		a.Assigned = append(a.Assigned, large)
+	}
+	return queue.Marshal(a), err
+}
+
+func TestNotes_doNotWaitForTheDownloadOfAnotherRun(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, _ func() *notes.Left) {
+		var begun atomic.Int64
+		w.spawn(w.far, napper(&begun).WithLimit(2))
+		time.Sleep(time.Second) // Nothing else is being written then.
+		d := w.queueSpec(job.Spec{Endpoint: "nap", Arg: []byte("1")})
+		d.latency = 10 * time.Millisecond
+		queue.ClientOf(w.far.Journal()).Bus = slowStore{d}
+		w.offerRuns("alice", 2, "nap")
+		if time.Sleep(noteTimeout); begun.Load() != 1 {
+			w.Errorf("%d runs have begun during the download, want 1", begun.Load())
+		}
+		d.heard()
 	})
 }

@@ -41,3 +41,39 @@ func TestPosition_isSavedAtOnceAndAtTheStop(t *testing.T) {
 		wantSaved(2)
 	})
 }
+
+func TestPosition_onAFailingDiskHoldsUpNoStop(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
+		if err := os.MkdirAll(filepath.Join(dir, "position", "in the way"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		f := notes.In(notes.Config{Path: dir}, log).Create(notes.Author{})
+		defer f.Close(notes.Settled)
+		ctx, stop := context.WithTimeout(t.Context(), 3*positionPause)
+		defer stop()
+		k := newPositionKeeper(f)
+		k.advance(&queue.Position{Commit: 1})
+		k.saveAll(ctx, log)
+	})
+}
+
+// Nodes may share a state directory, and the other one may have saved a later position.
+func TestPosition_isNotSavedByANodeThatHasGotNoRun(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := slog.New(slog.DiscardHandler)
+		f := notes.In(notes.Config{Path: t.TempDir()}, log).Create(notes.Author{})
+		defer f.Close(notes.Settled)
+		ctx, stop := context.WithCancel(t.Context())
+		stop()
+		idle, busy := newPositionKeeper(f), newPositionKeeper(f)
+		busy.advance(&queue.Position{Commit: 1})
+		busy.saveAll(ctx, log)
+		idle.saveAll(ctx, log)
+		if got := f.LoadPosition().Commit; got != 1 {
+			t.Errorf("a successor finds commit %d, want 1", got)
+		}
+	})
+}

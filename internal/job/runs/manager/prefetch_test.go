@@ -25,8 +25,9 @@ type backlog struct {
 	begun atomic.Int64
 	spec  *job.Spec // If not nil, all runs do this instead.
 
-	needsOption bool // Only an endpoint that turns prefetch on gets it.
-	perAnswer   int  // If not zero, the most runs in one answer.
+	needsOption bool          // Only an endpoint that turns prefetch on gets it.
+	perAnswer   int           // If not zero, the most runs in one answer.
+	latency     time.Duration // What each answer takes in addition.
 
 	mu        sync.Mutex       // Guards what follows.
 	waiting   map[string][]int // The milliseconds of each owner's runs. A negative one fails.
@@ -35,10 +36,10 @@ type backlog struct {
 	counts    backlogCounts
 }
 
-type backlogCounts struct{ exchanges, assigned, prefetched, returned, ended int }
+type backlogCounts struct{ exchanges, wants, assigned, prefetched, returned, ended int }
 
 func (b *backlog) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
-	time.Sleep(4 * time.Millisecond)
+	time.Sleep(4*time.Millisecond + b.latency)
 	a := queue.Answer{Level: queue.Level}
 	r, _, err := queue.DecodeRequest(data)
 	if x, ok := r.(*queue.Exchange); ok {
@@ -51,6 +52,7 @@ func (b *backlog) exchange(x *queue.Exchange, a *queue.Answer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.counts.exchanges++
+	b.counts.wants += len(x.Wants)
 	b.counts.returned += len(x.Returned)
 	b.counts.ended += len(x.Ended)
 	for i, want := range x.Wants {
@@ -120,16 +122,18 @@ func TestPrefetch_R18_onlyShortSuccessesShareExchanges(t *testing.T) {
 		naps      []int
 		forbidden string
 		limits    Limits
+		latency   time.Duration
 		want      bool
 	}{
-		"short":       {naps: naps(100, 1), want: true},
-		"long":        {naps: naps(5, 150)},
-		"failing":     {naps: naps(5, -1)},
-		"not allowed": {naps: naps(5, 1), forbidden: "alice"},
-		"no room":     {naps: naps(5, 1), limits: Limits{OwnerRuns: 1}},
+		"short":             {naps: naps(100, 1), want: true},
+		"long":              {naps: naps(5, 150)},
+		"failing":           {naps: naps(5, -1)},
+		"not allowed":       {naps: naps(5, 1), forbidden: "alice"},
+		"a slow dispatcher": {naps: naps(5, 1), latency: queue.PrefetchTimeout / 2},
+		"no room":           {naps: naps(5, 1), limits: Limits{OwnerRuns: 1}},
 	} {
 		inWorld(t, c.limits, func(w *world) {
-			got, _ := w.offerBacklog(&backlog{waiting: map[string][]int{"alice": c.naps}, forbidden: c.forbidden}).after(3 * time.Second)
+			got, _ := w.offerBacklog(&backlog{waiting: map[string][]int{"alice": c.naps}, forbidden: c.forbidden, latency: c.latency}).after(3 * time.Second)
 			if got.ended != len(c.naps) || (got.prefetched > 0) != c.want || (got.exchanges < got.ended/2) != c.want {
 				w.Errorf("%s: got %+v, want %d ends, and a prefetch: %t", name, got, len(c.naps), c.want)
 			}
@@ -202,6 +206,9 @@ func TestPrefetch_R18_cancelNeedsNoWorker(t *testing.T) {
 		if run, err := w.Cancel(w.as("bob"), last, "enough"); err != nil || run.Verdict() != "canceled by bob@near: enough" {
 			w.Errorf("the run is %q, %v", run.Verdict(), err)
 		}
+		if got, _ := b.after(50 * time.Millisecond); got.returned > 0 {
+			w.Errorf("the cancel has recalled other runs: %+v", got)
+		}
 		if got, _ := b.after(3 * time.Second); got.returned != waiting-1 || b.begun.Load() != 6 {
 			w.Errorf("got %+v and %d begins, want %d returns and 6 begins", got, b.begun.Load(), waiting-1)
 		}
@@ -217,6 +224,29 @@ func TestPrefetch_R18_ownersTakeTurns(t *testing.T) {
 		defer b.mu.Unlock()
 		if left := len(b.waiting["bob"]); left > 0 || got.prefetched == 0 {
 			w.Errorf("got %+v, and %d runs of bob wait; want a prefetch, and none", got, left)
+		}
+	}, WithVirtualTime())
+}
+
+// Timers stand still while a machine sleeps, and the run may have been canceled meanwhile.
+func TestPrefetch_R18_beginsNoRunAfterASleepOfTheMachine(t *testing.T) {
+	t.Parallel()
+	clock := new(shim)
+	inWorld(t, Limits{}, func(w *world) {
+		b := w.offerBacklog(&backlog{waiting: map[string][]int{"alice": slices.Concat(naps(5, 10), naps(1, 300), naps(2, 10))}})
+		b.after(150 * time.Millisecond)
+		clock.slept.Store(int64(time.Hour))
+		if got, _ := b.after(time.Second); got.returned != 2 || b.begun.Load() != 6 {
+			w.Errorf("got %+v and %d begins, want 2 returns and 6 begins", got, b.begun.Load())
+		}
+	}, func(m *Manager) { m.now = clock.now })
+}
+
+func TestPrefetch_asksNoEmptyQueue(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		if got, _ := w.offerBacklog(&backlog{waiting: map[string][]int{"alice": naps(1, 1)}}).after(time.Second); got.ended != 1 || got.wants != 1 {
+			w.Errorf("got %+v, want one end and one want", got)
 		}
 	}, WithVirtualTime())
 }

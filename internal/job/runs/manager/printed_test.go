@@ -113,6 +113,9 @@ func TestPrinted_isDroppedAfterTheEndOfTheRun(t *testing.T) {
 			}
 			time.Sleep(2 * time.Second)
 		}
+		if end, ok := w.manager.logs.readEnd(run.ID); !ok || end.Printed > 0 {
+			w.Errorf("readers of the log would miss %d frames; it has an end: %t", end.Printed, ok)
+		}
 	}, WithLogs(logs))
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
@@ -132,4 +134,49 @@ func TestSlot_onTheOwnNodeLeavesItsMailboxAtAStop(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCounter_holdsNoPlaceWhileItPauses(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.spawn(w.far, cluster.Func[int, int]("nap").Serve(func(context.Context, int) (int, error) { return 0, nil }).WithLimit(1))
+		w.far.Internal(door.Key{}).SetCordoned(true)
+		w.offerNaps(naps(10, 0)).after(time.Second)
+		slot := w.manager.openSlot(w.far.Portal(w.actor.ID()), "nap")
+		defer slot.Release()
+		if synctest.Wait(); !slot.Report().IsGranted {
+			w.Error("the place is taken")
+		}
+	})
+}
+
+func TestLinger_letsEndsAndFreedWorkersShareAnExchange(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		with      []cluster.Endpoint
+		naps      []int
+		exchanges int
+	}{
+		"ends that are apart":   {[]cluster.Endpoint{napper(new(atomic.Int64)).WithLimit(2)}, []int{1, 2}, 2},
+		"a worker that is late": {[]cluster.Endpoint{napper(new(atomic.Int64)), inviteAfter(time.Millisecond)}, naps(3, 1), 4},
+	} {
+		inWorld(t, Limits{}, func(w *world) {
+			w.spawn(w.far, c.with...)
+			if got, _ := w.offerNaps(c.naps).after(offerLasts); got.ended != len(c.naps) || got.exchanges != c.exchanges {
+				w.Errorf("%s: got %+v, want %d exchanges", name, got, c.exchanges)
+			}
+		})
+	}
+}
+
+func TestLinger_doesNotDelayABacklogWhoseWorkersAreAllReserved(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		const total = 20
+		w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(1))
+		// A run and its request take 5 ms, and a linger would add 4.
+		if got, _ := w.offerNaps(naps(total, 1)).after(total * 7 * time.Millisecond); got.ended != total {
+			w.Errorf("got %+v, want %d ends", got, total)
+		}
+	})
 }

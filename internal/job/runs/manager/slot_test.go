@@ -1,9 +1,12 @@
 package manager
 
 import (
+	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
@@ -32,6 +35,22 @@ func TestSlot_onTheOwnNodeNeedsNoStream(t *testing.T) {
 		late := w.manager.openSlot(w.far.Portal(w.actor.ID()), "count")
 		if err := late.Await(w.Context()); !errors.Is(err, cluster.ErrDraining) {
 			w.Errorf("a slot during a drain: %v, want ErrDraining", err)
+		}
+	})
+}
+
+func TestSlot_onAnotherNodeIsFreedAfterEachRunAndEachReservation(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.spawn(w.Node, napper(new(atomic.Int64)).WithLimit(1))
+		b := w.offerNaps(naps(3, 1))
+		b.after(offerLasts)
+		w.offerRuns("alice", 1, "nap") // Another node gets that run first.
+		got, _ := b.after(offerLasts)
+		ctx, stop := context.WithTimeout(w.Context(), time.Second)
+		defer stop()
+		if _, err := cluster.Func[int, int]("nap").Call(ctx, w.actor, 1); err != nil || got.ended != 3 {
+			w.Errorf("after %+v, a call gets %v", got, err)
 		}
 	})
 }

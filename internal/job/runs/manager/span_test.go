@@ -44,3 +44,23 @@ func TestAttempt_thatIsNotRecordedIsTheParentOnlyWithItsChosenID(t *testing.T) {
 		}
 	}
 }
+
+type recordingSpan struct{ trace.Span }
+
+func (recordingSpan) IsRecording() bool { return true }
+
+func TestWait_isTracedOnlyWithItsAttemptAndBelowItsClient(t *testing.T) {
+	t.Parallel()
+	client := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}})
+	queued := trace.ContextWithSpanContext(t.Context(), client)
+	attempt := trace.SpanFromContext(trace.ContextWithSpanContext(t.Context(), client.WithSpanID(trace.SpanID{2})))
+	for name, c := range map[string]struct{ got, want trace.SpanContext }{
+		"a traced client":   {waitParent(queued, recordingSpan{attempt}), client},
+		"no traced client":  {waitParent(t.Context(), recordingSpan{attempt}), attempt.SpanContext()},
+		"no traced attempt": {waitParent(queued, attempt), trace.SpanContext{}},
+	} {
+		if !c.got.Equal(c.want) {
+			t.Errorf("with %s, the parent is %v, want %v", name, c.got.SpanID(), c.want.SpanID())
+		}
+	}
+}

@@ -29,10 +29,8 @@ func (w *world) askForStandIns(all ...queue.Selection) int {
 
 // cancels returns the cancels that d has answered so far.
 func (d *dispatcher) cancels() (all []queue.Cancel) {
-	for _, r := range d.asked() {
-		if r, ok := r.(queue.CancelRuns); ok {
-			all = append(all, *r.Cancel)
-		}
+	for _, r := range requestsOf[queue.CancelRuns](d) {
+		all = append(all, *r.Cancel)
 	}
 	return all
 }

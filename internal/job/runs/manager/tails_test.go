@@ -104,3 +104,18 @@ func TestTails_takeTurnsWithinTheLimitOfTheNode(t *testing.T) {
 		}
 	})
 }
+
+func TestTails_R17_areNotReplacedByOutputThatMemoryHasLost(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{Memory: 64 << 10}, func(w *world) {
+		w.keepHistory()
+		within := w.watchTails()
+		run := w.start("sleep", 60, runs.Forever)
+		w.print(run, "epoch 1\n")
+		first := within(minTailPause)
+		w.print(run, strings.Repeat("x", 128<<10))
+		if later := within(maxTailPause); len(first) != 1 || len(later) > 0 {
+			w.Errorf("the node sends %+v, and then %+v", first, later)
+		}
+	})
+}

@@ -1,0 +1,63 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/worker"
+)
+
+// A run without retries writes its log under its own id, which a reader would take for that of the next attempt.
+func TestSnooze_keepsTheOutputUnderTheIDOfItsAttempt(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{Output: 1 << 10}, func(w *world) {
+		d := w.offerSpec(job.Spec{Endpoint: "snooze", Arg: []byte("3")}, func(d *dispatcher) { d.retries = true })
+		time.Sleep(2 * time.Second)
+		for range 3 {
+			w.print(d.run, strings.Repeat("x", blockSize))
+		}
+		d.heard()
+		size := 0
+		first := runs.Attachment{ID: queue.AttemptLogID(d.run.ID, 1), Paced: true}
+		_, err := runs.AttachLog.Open(w.Context(), w.service(), first, func(ctx context.Context, c *cluster.Parent[cluster.None, runs.Update, cluster.None], _ journal.Run) error {
+			for next, err := range c.All(ctx) {
+				if err != nil || next.End != nil {
+					return errors.Join(err, c.CloseSend(ctx))
+				}
+				for f := range next.Frames.Frames() {
+					size += len(f.Data)
+				}
+			}
+			return nil
+		})
+		if err != nil || size != 3*blockSize {
+			w.Errorf("a reader of the attempt gets %d of %d bytes, %v", size, 3*blockSize, err)
+		}
+	}, WithLogs(openLogs(t)))
+}
+
+func TestSnooze_changesNoRunThatTheStopHasEnded(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.spawn(w.far, cluster.Func[int, int]("tidy").Serve(func(ctx context.Context, _ int) (int, error) {
+			<-ctx.Done()
+			time.Sleep(time.Second)
+			return 0, worker.Snooze(time.Minute)
+		}))
+		d := w.offer("tidy", 0)
+		d.heard()
+		w.manager.CancelAll(errors.New("maintenance"))
+		_, ended := d.heard()
+		if run := w.manager.Runs()[0]; len(ended) != 1 || run.State != journal.RunCanceled || run.MayRetry() || run.Retries > 0 {
+			w.Errorf("the node lists %+v, and has %d ends", run, len(ended))
+		}
+	})
+}
