@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -51,5 +52,32 @@ func TestCancelID_isAnsweredByANodeThatClosesBecauseOfIt(t *testing.T) {
 		if canceled, err := b.CancelID(w.ctx(), id.String(), errOwn); err != nil || len(canceled) != 1 {
 			w.Errorf("CancelID = %v, %v, but the request has ended with: %v", canceled, err, context.Cause(ctx))
 		}
+	})
+}
+
+// The node vanishes between the cancel and its answer. The canceller must not be told that nothing had the id.
+func TestCancelID_saysThatAnUnansweredCancelMayHaveArrived(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(w *world) {
+		a, b := w.node("a"), w.node("b")
+		w.spawn(a, "idle")
+		id, parent := identity.New(), &stallingContext{Context: w.ctx()}
+		ctx, end, err := a.BeginRequest(parent, "ann", id)
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer end()
+		parent.isArmed.Store(true)
+		failed := make(chan error)
+		go func() {
+			_, err := b.CancelID(w.ctx(), id.String(), errOwn)
+			failed <- err
+		}()
+		<-ctx.Done()
+		w.crash(a)
+		if err = within(w, "the end of the cancel", failed); !errors.Is(err, cluster.ErrNotFound) {
+			w.Fatalf("CancelID = %v, want ErrNotFound", err)
+		}
+		w.wantText(err, "this cancel may have ended it")
 	})
 }

@@ -20,7 +20,8 @@ import (
 //
 // CancelID returns what it has canceled when that has been told. The error matches [ErrNotFound] if
 // nothing that runs has that id, or if it was already canceled. It is a [*journal.AmbiguousError] if
-// several things may be meant.
+// several things may be meant. If the work has ended but its node has not answered, the error matches ErrNotFound, too,
+// and says that this cancel may have ended it.
 //
 // If a node that may have the id does not answer, CancelID tries again for twice the LinkTimeout and a second. Then
 // the error matches [ErrUnreachable]: the work may still run. It also does if no registrar answers that can look for

@@ -94,6 +94,7 @@ type cancellation struct {
 	canceled    []journal.Target // Targets that this cancellation has canceled, in all rounds.
 	ending      []journal.Target // Targets of the last round that were already canceled before.
 	uncertainty string           // Why the last round may have missed something, or empty.
+	mayHaveHit  bool             // Whether a cancel has got no answer, in any round. It may have arrived.
 }
 
 // run repeats rounds until it has found targets and all of them have received the cancel. It returns an error if
@@ -118,6 +119,9 @@ func (c *cancellation) run(ctx context.Context) error {
 		// exception is a request whose context is on such a node; see StopID.
 		case found && !unanswered:
 			return nil
+		// A command exits as soon as it is canceled, and the news of that can overtake its answer.
+		case c.uncertainty == "" && c.mayHaveHit:
+			return endedID(c.id)
 		case c.uncertainty == "": // All nodes have answered, and none has the id.
 			return unknownID(c.id)
 		case time.Now().After(deadline) || sleep.For(ctx, retryPause) != nil:
@@ -149,6 +153,7 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 			more = more || t.IsRequest()
 		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):
 			c.uncertainty, unanswered = noAnswer(t.Actor.Node), true
+			c.mayHaveHit = true
 		default:
 			err = errors.Join(err, failure)
 		}
@@ -241,6 +246,17 @@ func (e unknownID) Error() string { return idtext.NotRunning(string(e)) }
 
 // Is reports whether target is [fault.ErrNotFound].
 func (unknownID) Is(target error) bool { return target == fault.ErrNotFound }
+
+// An endedID is the error for work that was found, and has ended without an answer to its cancel. Nobody knows whether
+// the cancel has ended it. It matches [fault.ErrNotFound].
+type endedID string
+
+func (e endedID) Error() string {
+	return fmt.Sprintf("what had the id %s no longer runs; this cancel may have ended it, but its node has not confirmed that", string(e))
+}
+
+// Is reports whether target is [fault.ErrNotFound].
+func (endedID) Is(target error) bool { return target == fault.ErrNotFound }
 
 // An uncertainError is the error for work that may still run on a node that does not answer. It matches
 // [fault.ErrUnreachable].
