@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
+	"github.com/tandem-actors/tandem/internal/command/saved"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/node/joiner"
@@ -118,6 +119,9 @@ func (s *starter) run(cmd *cobra.Command, args []string) (err error) {
 	case s.join != "" || s.token != "":
 		return s.runJoining(cmd)
 	case s.node.NamesCluster():
+		if local, ok := saved.NamedLocal(); ok && os.Getenv("TANDEM_CLUSTER") != "" {
+			return s.runLocal(cmd, local)
+		}
 		return s.runPlain(cmd)
 	}
 	return s.runFound(cmd)
@@ -131,6 +135,9 @@ func generatedName() string {
 // runFound runs the node if nothing names a cluster. It looks for one on this machine, in the order that the help gives.
 func (s *starter) runFound(cmd *cobra.Command) error {
 	if !s.namesMachine() {
+		if local, ok := saved.NamedLocal(); ok {
+			return s.runLocal(cmd, local)
+		}
 		local, ok, err := logins.RunningLocal()
 		if err != nil {
 			return err

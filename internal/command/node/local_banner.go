@@ -13,6 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -40,7 +41,13 @@ func (l *local) announce(ready daemon.Ready) (withdraw func()) {
 	}
 	if err != nil {
 		l.out.event("", "other commands need the variables below to find this cluster: "+err.Error())
-		return func() {}
+		if errors.Is(err, logins.ErrAnnounced) { // Then one of the variables is enough.
+			withdraw, err = logins.AnnounceFurther(found)
+		}
+		if err != nil {
+			return func() {}
+		}
+		return withdraw
 	}
 	l.isAnnounced = true
 	return withdraw
@@ -139,6 +146,9 @@ func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*p
 func (l *local) nextSteps(ready daemon.Ready, gateway string, pid int, node string) string {
 	keys, token := showKeys(l.keys)
 	exports := fmt.Sprintf("  export REGISTRAR_ADDR=%s\n  export GATEWAY=%s\n  export TANDEM_GATEWAY=%s\n  export TANDEM_CLUSTER=%s\n%s", ready.HTTPURL, gateway, gateway, ready.NATSURL, keys)
+	if l.realm != identity.DefaultRealm {
+		exports += "  export TANDEM_REALM=" + cli.Quote(l.realm) + "\n"
+	}
 	if owner := l.ownerToken(); owner != "" {
 		exports += "  export TANDEM_TOKEN=" + owner + "\n"
 	}

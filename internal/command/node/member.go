@@ -21,8 +21,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
-// linkTimeoutVar is the environment variable of the setting limits.link_timeout. Other commands read it, too.
-const linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"
+// These are the environment variables of the settings limits.link_timeout and join_timeout. Other commands read them, too.
+const (
+	linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"
+	joinTimeoutVar = "TANDEM_JOIN_TIMEOUT"
+)
 
 // A member holds the flags of commands that join a cluster.
 type member struct{ runner.Member }
@@ -81,6 +84,13 @@ func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context
 	if err := runner.CheckLinkTimeout(m.LinkTimeout); err != nil {
 		return err
 	}
+	patience := runner.DefaultJoinTimeout
+	if text := os.Getenv(joinTimeoutVar); text != "" {
+		if patience, err = duration.Parse(text); err != nil || patience <= 0 {
+			return cli.Errorf(cli.Usage, "give a duration, like 30s", "$%s is %.40q: not a positive duration", joinTimeoutVar, text)
+		}
+	}
+	m.JoinTimeout = max(m.JoinTimeout, patience) // The command may have been told to wait for longer.
 	defer catchBrokenPipe()()
 	shutdown, err := otelsetup.Start(ctx, service, logging.New(cmd.ErrOrStderr(), slog.LevelWarn))
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/saved"
 )
 
 // Main runs the command node, and exits.
@@ -24,6 +25,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(commands(false).Make("")...)
 	run, _, _ := cmd.Find([]string{"run"}) // It exists.
 	cli.AcceptFlag(run, "join", "nats")    // Units and the chart pass on flags that users know from tandem.
+	saved.AddNamedLocal(cmd)
 	return cmd
 }
 

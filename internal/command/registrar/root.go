@@ -5,6 +5,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/command/saved"
 )
 
 // Main runs the command registrar, and exits.
@@ -40,6 +41,7 @@ goes to standard error. "registrar help exit-codes" lists the exit codes.`,
 	cmd.AddCommand(Commands().Make("")...)
 	serve, _, _ := cmd.Find([]string{"serve"}) // It exists.
 	cli.AcceptFlag(serve, "join", "peers")     // Units and the chart pass on flags that users know from tandem.
+	saved.AddNamedLocal(cmd)
 	return cmd
 }
 

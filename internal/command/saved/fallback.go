@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -25,20 +24,24 @@ import (
 const (
 	useFlag    = "use"
 	useVar     = "TANDEM_USE"
+	clusterVar = "TANDEM_CLUSTER"
 	gatewayVar = "TANDEM_GATEWAY"
 	keysVar    = "TANDEM_KEYS"
 )
 
-// Each of these names a cluster. If one does, nothing saved is used, because it might be another cluster.
+// Each of these names a cluster. If one does, nothing saved is used, because it might be another cluster. The exception
+// is a local cluster that has the same addresses; see [useNamedLocal].
 var (
 	clusterFlags = []string{"join", "gateway", "registrar"}
-	clusterVars  = []string{"TANDEM_CLUSTER", gatewayVar, "REGISTRAR_ADDR"}
+	clusterVars  = []string{clusterVar, gatewayVar, "REGISTRAR_ADDR"}
 )
 
 // A choice is the cluster that a command falls back to.
 type choice struct {
 	name  string
 	isJob bool // It is the gateway for the job that runs the command.
+	// isPlain says that the program has no logins, so that its errors must not mention them.
+	isPlain bool
 	// needsGateway says that the command has a token, but may not use the keys of the local cluster.
 	needsGateway bool
 	logins.Local
@@ -60,13 +63,11 @@ func AddFallback(root *cobra.Command) {
 func AddLocalFallback(cmd *cobra.Command) {
 	wrap(cmd, func(cmd *cobra.Command) (c choice, err error) {
 		if isNamed(cmd) {
-			return c, nil
+			_, err := useNamedLocal(cmd)
+			return c, err
 		}
 		l, ok, err := logins.RunningLocal()
-		// A settings file may name another cluster, which must not get the keys or the realm of this one.
-		file, _ := cmd.Flags().GetString("config")
-		hasOnlyDefaults := l.Keys == "" && l.Realm == identity.DefaultRealm
-		if ok && (file == "" || hasOnlyDefaults) {
+		if ok && !mayNameOther(cmd, l) {
 			c = choice{name: logins.LocalName, Local: l}
 		}
 		return c, err
@@ -160,6 +161,9 @@ func chooseFor(cmd *cobra.Command) (c choice, err error) {
 	case prefersJob(cmd):
 		return choose(jobName)
 	case isNamed(cmd):
+		if ok, err := useNamedLocal(cmd); ok {
+			return c, err
+		}
 		return c, followGateway(cmd)
 	}
 	name = usedName()
@@ -261,7 +265,7 @@ func (c *choice) mention(cmd *cobra.Command, err error) error {
 	switch join := cmd.Flags().Lookup("join"); {
 	case cli.CodeOf(err) == cli.Usage:
 		return err
-	case c.isJob:
+	case c.isJob, c.isPlain:
 		return err
 	case c.name == "":
 		return hintAtMissingCluster(cmd, err)

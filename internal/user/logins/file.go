@@ -1,6 +1,6 @@
 // Package logins stores the clusters that a user has logged in to, and the address of a running local cluster. The files are
 // JSON in $XDG_CONFIG_HOME/tandem or ~/.config/tandem, and only their user can read them: clusters.json has [Saved], and
-// local.json has [Local]. Other files are those of [Cluster.ForgetLearned].
+// local.json has [Local], and so do local-2.json and further ones. Other files are those of [Cluster.ForgetLearned].
 package logins
 
 import (

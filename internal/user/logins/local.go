@@ -3,6 +3,8 @@ package logins
 import (
 	"errors"
 	"os"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
@@ -16,6 +18,9 @@ const (
 
 	// announceTimeout allows for a command that is just testing the lock.
 	announceTimeout = 200 * time.Millisecond
+
+	// maxLocals is how many local clusters of a user have a file. Commands need all variables to find further ones.
+	maxLocals = 16
 )
 
 // A Local is a cluster that runs on this machine. Its command holds the lock of the file.
@@ -33,8 +38,30 @@ type Local struct {
 var ErrAnnounced = errors.New("another local cluster runs already")
 
 // Announce lets commands and clients find l, until withdraw is called or the process ends.
-func Announce(l Local) (withdraw func(), err error) {
-	path, err := PathOf(LocalFile)
+func Announce(l Local) (withdraw func(), err error) { return announce(LocalFile, l, announceTimeout) }
+
+// AnnounceFurther is [Announce] for a cluster that runs beside the announced one. Only [NamedLocal] finds it.
+func AnnounceFurther(l Local) (withdraw func(), err error) {
+	for _, name := range localFiles()[1:] {
+		if withdraw, err = announce(name, l, 0); !errors.Is(err, ErrAnnounced) {
+			break
+		}
+	}
+	return withdraw, err
+}
+
+// localFiles returns the names of the files that may have a local cluster. The first is [LocalFile].
+func localFiles() []string {
+	names := []string{LocalFile}
+	for i := 2; i <= maxLocals; i++ {
+		names = append(names, "local-"+strconv.Itoa(i)+".json")
+	}
+	return names
+}
+
+// announce writes l to the file with that name, for whose lock it waits at most timeout.
+func announce(name string, l Local, timeout time.Duration) (withdraw func(), err error) {
+	path, err := PathOf(name)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +69,7 @@ func Announce(l Local) (withdraw func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	lock, err := file.AwaitLock(announceTimeout)
+	lock, err := file.AwaitLock(timeout)
 	if errors.Is(err, statedir.ErrInUse) {
 		return nil, ErrAnnounced
 	}
@@ -62,12 +89,35 @@ func Announce(l Local) (withdraw func(), err error) {
 }
 
 // RunningLocal returns the local cluster. ok is false if none runs. It removes the file of one that was killed.
-func RunningLocal() (l Local, ok bool, err error) {
-	exists, err := read(LocalFile, &l, &l.Version)
+func RunningLocal() (l Local, ok bool, err error) { return running(LocalFile) }
+
+// NamedLocal returns the local cluster that the environment names. ok is false if no variable has an address, or if one
+// of them may mean another cluster.
+func NamedLocal() (l Local, ok bool) {
+	nats, gateway, registrar := os.Getenv("TANDEM_CLUSTER"), os.Getenv("TANDEM_GATEWAY"), os.Getenv("REGISTRAR_ADDR")
+	if nats+gateway+registrar == "" {
+		return l, false
+	}
+	fits := func(variable string, values ...string) bool {
+		return variable == "" || slices.Contains(values, variable)
+	}
+	for _, name := range localFiles() {
+		l, ok, _ := running(name) // Whoever names a cluster does not depend on these files.
+		hasAddresses := fits(nats, l.NATS) && fits(gateway, l.Gateway) && fits(registrar, l.Registrars...)
+		if ok && hasAddresses && fits(os.Getenv("TANDEM_REALM"), l.Realm) {
+			return l, true
+		}
+	}
+	return l, false
+}
+
+// running is [RunningLocal] for the file with that name.
+func running(name string) (l Local, ok bool, err error) {
+	exists, err := read(name, &l, &l.Version)
 	if host, _ := os.Hostname(); !exists || l.Host != host {
 		return l, false, err
 	}
-	path, err := PathOf(LocalFile)
+	path, err := PathOf(name)
 	if err != nil {
 		return l, false, err
 	}

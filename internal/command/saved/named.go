@@ -1,0 +1,70 @@
+package saved
+
+import (
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/user/logins"
+)
+
+// This file lets one variable stand for a whole local cluster. A variable has only one of the cluster's three addresses,
+// and a command may need another one, the realm or the keys.
+
+// AddNamedLocal makes the commands below root use all of the local cluster that a variable names. It is for the programs
+// node and registrar, which do not fall back to a cluster that nothing names.
+func AddNamedLocal(root *cobra.Command) {
+	for _, cmd := range root.Commands() {
+		AddNamedLocal(cmd)
+		if cli.BearerOf(cmd) != nil || cmd.Flags().Lookup("join-timeout") != nil { // It asks a cluster, or has the settings of a node.
+			wrap(cmd, func(cmd *cobra.Command) (choice, error) {
+				_, err := useNamedLocal(cmd)
+				return choice{isPlain: true}, err
+			})
+		}
+	}
+}
+
+// NamedLocal is [logins.NamedLocal], but without the keys in a job, which does not get the rights of its user.
+func NamedLocal() (l logins.Local, ok bool) {
+	if l, ok = logins.NamedLocal(); hasNoLogin() {
+		l.Keys = ""
+	}
+	return l, ok
+}
+
+// useNamedLocal gives cmd what its flags and variables leave open, if the variables name a local cluster. It reports
+// whether they do.
+func useNamedLocal(cmd *cobra.Command) (ok bool, err error) {
+	flags := cmd.Flags()
+	if slices.ContainsFunc(clusterFlags, flags.Changed) {
+		return false, nil
+	}
+	l, ok := NamedLocal()
+	if !ok || mayNameOther(cmd, l) {
+		return false, nil
+	}
+	defaults := map[string][]string{"join": {l.NATS}, "realm": {l.Realm}, "registrar": l.Registrars}
+	if flags.Changed("token-file") { // Only gateways check tokens.
+		defaults["gateway"] = []string{l.Gateway}
+	}
+	if !hasKeys(cmd) {
+		defaults["keys"] = []string{l.Keys}
+	}
+	for flag, values := range defaults {
+		err = errors.Join(err, cli.SetDefault(cmd, flag, values...))
+	}
+	return true, err
+}
+
+// mayNameOther reports whether a settings file of cmd may name another cluster than l, which must not get the keys or the
+// realm of l. $TANDEM_CLUSTER overrides that file.
+func mayNameOther(cmd *cobra.Command, l logins.Local) bool {
+	file, _ := cmd.Flags().GetString("config") // Most commands have no such flag.
+	hasOnlyDefaults := l.Keys == "" && l.Realm == identity.DefaultRealm
+	return file != "" && !hasOnlyDefaults && os.Getenv(clusterVar) == ""
+}
