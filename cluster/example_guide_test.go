@@ -134,6 +134,29 @@ func ExampleNode_CancelID() {
 	// Output: home it is stuck
 }
 
+func ExampleCanceled() {
+	ctx := context.Background()
+	node, err := cluster.Start(ctx, cluster.Config{})
+	check(err)
+	defer node.Close()
+	calling, stop := context.WithCancelCause(cluster.OnBehalfOf(ctx, "omar"))
+	defer stop(nil)
+	sleeper, err := node.Spawn(ctx, "sleeper", Sleep.Serve(func(ctx context.Context, _ cluster.None) (cluster.None, error) {
+		stop(errors.New("pressed Stop"))
+		<-ctx.Done()
+		if c, ok := errors.AsType[*cluster.Canceled](context.Cause(ctx)); ok {
+			fmt.Printf("stopped by %s: %s\n", c.Origin().Canceller.Name, c.Origin().Reason())
+		}
+		return cluster.None{}, context.Cause(ctx)
+	}))
+	check(err)
+	_, err = Sleep.Call(calling, sleeper.WithCancelGrace(time.Minute), cluster.None{})
+	fmt.Println(err)
+	// Output:
+	// stopped by go/omar: pressed Stop
+	// pressed Stop
+}
+
 func ExampleNursery_WithRestart() {
 	ctx := context.Background()
 	node, err := cluster.Start(ctx, cluster.Config{})

@@ -21,7 +21,7 @@ func TestDocs_goCodeIsFromExamples(t *testing.T) {
 			}
 		}
 	}
-	for _, page := range slices.Concat(actorGuides, []string{"docs/go-background.md", "docs/values.md", "docs/registrar.md", "docs/cancel-traces.md"}) {
+	for _, page := range slices.Concat(actorGuides, []string{"docs/go-background.md", "docs/values.md", "docs/registrar.md", "docs/who-stopped-it.md", "docs/cancel-traces.md"}) {
 		for _, block := range goBlock.FindAllString(text(t, page), -1) {
 			code := unindented(strings.TrimSuffix(strings.TrimPrefix(block, "```go\n"), "```"))
 			has := strings.Contains
