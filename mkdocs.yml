@@ -68,6 +68,7 @@ nav:
       - go-service.md
       - go-background.md
       - go-deploy.md
+      - from-river-asynq.md
       - actors.md
       - go-find.md
       - nurseries.md

@@ -9,7 +9,8 @@ import (
 )
 
 // TestDocs_goCodeIsFromExamples looks for each block of Go in the part Go of the manual among the tested examples. A
-// block that begins with its package must be a whole file, apart from the package's comment.
+// block that begins with its package must be a whole file, apart from the package's comment. A file with one example of
+// package server counts as the program that Go's documentation makes of it.
 func TestDocs_goCodeIsFromExamples(t *testing.T) {
 	unindented := func(s string) string { return regexp.MustCompile(`(?m)^\t+`).ReplaceAllString(s, "") }
 	var sources []string
@@ -21,7 +22,11 @@ func TestDocs_goCodeIsFromExamples(t *testing.T) {
 			}
 		}
 	}
-	for _, page := range slices.Concat(actorGuides, []string{"docs/go-background.md", "docs/values.md", "docs/registrar.md", "docs/who-stopped-it.md", "docs/cancel-traces.md"}) {
+	asProgram := strings.NewReplacer("package server_test", "package main", "func Example_jobs()", "func main()")
+	for _, name := range []string{"server/example_jobs_test.go", "server/example_outbox_test.go"} {
+		sources = append(sources, unindented(asProgram.Replace(text(t, name))))
+	}
+	for _, page := range slices.Concat(actorGuides, []string{"docs/go-background.md", "docs/from-river-asynq.md", "docs/values.md", "docs/registrar.md", "docs/who-stopped-it.md", "docs/cancel-traces.md"}) {
 		for _, block := range goBlock.FindAllString(text(t, page), -1) {
 			code := unindented(strings.TrimSuffix(strings.TrimPrefix(block, "```go\n"), "```"))
 			has := strings.Contains
