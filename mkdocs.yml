@@ -31,9 +31,21 @@ nav:
   - Start:
       - README.md
       - install.md
+      - go.md
       - first-job.md
       - second-machine.md
       - concepts.md
+  - Go:
+      - go-chat.md
+      - go-service.md
+      - go-background.md
+      - go-deploy.md
+      - from-river-asynq.md
+      - actors.md
+      - go-find.md
+      - nurseries.md
+      - go-calls.md
+      - values.md
   - Guides:
       - functions.md
       - models.md
@@ -62,18 +74,6 @@ nav:
       - gateway-programs.md
       - gateway-runs.md
       - workers.md
-  - Go:
-      - go.md
-      - go-chat.md
-      - go-service.md
-      - go-background.md
-      - go-deploy.md
-      - from-river-asynq.md
-      - actors.md
-      - go-find.md
-      - nurseries.md
-      - go-calls.md
-      - values.md
   - Operate:
       - machines.md
       - spot.md
