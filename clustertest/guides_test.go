@@ -104,7 +104,8 @@ func TestGuide_snooze(t *testing.T) {
 
 func TestGuide_unique(t *testing.T) {
 	followGuide(t, func(ctx context.Context, t *testing.T, node *cluster.Node) error {
-		const SendInvoice, Refresh, Reindex = cluster.Func[int, int]("invoice"), cluster.Func[int, int]("refresh"), cluster.Func[int, int]("reindex")
+		const SendInvoice = cluster.Func[int, int]("invoice")
+		const Refresh, Reindex = cluster.Func[int, int]("refresh"), cluster.Func[int, int]("reindex")
 		begun := make(chan struct{}, 10)
 		work := func(ctx context.Context, n int) (int, error) {
 			begun <- struct{}{}

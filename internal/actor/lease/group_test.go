@@ -155,7 +155,8 @@ func TestRoll_givesNoAdviceFromANumberThatIsUnknownOrOutdated(t *testing.T) {
 func TestRoll_asksOnlyOtherVotersAndOnlyNowAndThen(t *testing.T) {
 	t.Parallel()
 	for want, others := range map[int][]string{0: nil, 5: {"b"}} {
-		g, r, asked := newGroup("a", 3, false), roll{answers: make(map[string]heard)}, 0
+		g, r := newGroup("a", 3, false), roll{answers: make(map[string]heard)}
+		asked := 0
 		g.look(0, Default, Others{Alive: others})
 		for now := tickInterval; now <= 5*rollInterval; now += tickInterval {
 			if r.update(now, &g) {

@@ -25,13 +25,16 @@ func TestAnswer_thatNoVoterCanHaveSentCountsForNobody(t *testing.T) {
 		time.Sleep(2 * rollTimeout)
 		for _, malformed := range []any{answer{Voter: "b", Voters: MaxVoters + 1}, map[int]any{1: "b", 2: 2, 4: "no number"}} {
 			data := must.Get(cbor.Marshal(malformed))
-			if node.receive("", "", data); node.HasMetVoter() {
+			node.receive("", "", data)
+			if node.HasMetVoter() {
 				f.Errorf("a node takes %+v for a voter", malformed)
 			}
-			if host.receiveRoll("", "", data); host.Check() != nil {
+			host.receiveRoll("", "", data)
+			if host.Check() != nil {
 				f.Errorf("after %+v, a copy says: %v", malformed, host.Check())
 			}
-			if voter.receiveRoll("", "", data); !strings.Contains(fmt.Sprint(voter.Check()), "b does not vote") {
+			voter.receiveRoll("", "", data)
+			if !strings.Contains(fmt.Sprint(voter.Check()), "b does not vote") {
 				f.Errorf("after %+v, a voter says: %v", malformed, voter.Check())
 			}
 		}

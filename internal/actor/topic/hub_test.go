@@ -41,7 +41,8 @@ func TestHub_lostLinkNeitherLosesNorRepeats(t *testing.T) {
 
 func TestHub_onlyAPublisherOutOfReachCausesADoubt(t *testing.T) {
 	inWorld(t, func(w world) {
-		quiet, closed, cutOff, b := w.node("quiet"), w.node("closed"), w.node("cut-off"), w.node("b")
+		quiet, closed := w.node("quiet"), w.node("closed")
+		cutOff, b := w.node("cut-off"), w.node("b")
 		expect := b.read()
 		for _, n := range []*testNode{quiet, closed, cutOff} {
 			n.publish("1")
@@ -119,7 +120,8 @@ func TestHub_firstUseSaysWhyItCouldNotLookUpTheOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w world) {
 				const trip = 100 * time.Millisecond
-				a, b, errs := w.node("a"), w.node("b"), make(chan error, 2)
+				a, b := w.node("a"), w.node("b")
+				errs := make(chan error, 2)
 				w.delay(w.registrar, a.bus, trip)
 				w.delay(w.registrar, b.bus, trip)
 				ctx, cancel := context.WithCancelCause(w.Context())

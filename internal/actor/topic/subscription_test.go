@@ -13,7 +13,8 @@ func TestSubscription_endsAtOnceAndLeavesTheOthersAlone(t *testing.T) {
 		a := w.node("a")
 		ctx, cancel := context.WithCancel(w.Context())
 		defer cancel()
-		expect, broken, canceled := a.read(), a.subscribe(w.Context()), a.subscribe(ctx)
+		expect := a.read()
+		broken, canceled := a.subscribe(w.Context()), a.subscribe(ctx)
 		a.publish("1", "2")
 		expect(time.Second, "1 2")
 

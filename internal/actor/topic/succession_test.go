@@ -22,7 +22,8 @@ func (n *testNode) publishAs(name string, fence uint64, text string) {
 // inSuccession starts two publishers and a reader, which has had a value of the name x from a, and one of y from b.
 func inSuccession(t *testing.T, f func(w world, a, b, reader *testNode, expect func(time.Duration, ...string))) {
 	inWorld(t, func(w world) {
-		a, b, reader := w.node("a"), w.node("b"), w.node("reader")
+		a, b := w.node("a"), w.node("b")
+		reader := w.node("reader")
 		expect := reader.read()
 		a.publishAs("x", 1, "first")
 		b.publishAs("y", 1, "first")

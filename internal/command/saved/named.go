@@ -31,7 +31,8 @@ func AddNamedLocal(root *cobra.Command) {
 
 // NamedLocal is [logins.NamedLocal], but without the keys in a job, which does not get the rights of its user.
 func NamedLocal() (l logins.Local, ok bool) {
-	if l, ok = logins.NamedLocal(); hasNoLogin() {
+	l, ok = logins.NamedLocal()
+	if hasNoLogin() {
 		l.Keys = ""
 	}
 	return l, ok

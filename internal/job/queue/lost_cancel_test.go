@@ -25,7 +25,8 @@ func TestNameCancel_givesALostRunItsFirstCanceller(t *testing.T) {
 		"a named run":     {journal.Run{State: journal.RunLost, Canceller: identity.ActorID{Name: "carol"}}, []*queue.Cancel{by("bob", 2)}, "carol"},
 		"a run that ends": {journal.Run{State: journal.RunOK}, []*queue.Cancel{by("bob", 2)}, ""},
 	} {
-		if queue.NameCancel(&c.run, c.cancels...); c.run.Canceller.Name != c.want {
+		queue.NameCancel(&c.run, c.cancels...)
+		if c.run.Canceller.Name != c.want {
 			t.Errorf("%s: the canceller is %q, want %q", name, c.run.Canceller.Name, c.want)
 		}
 	}

@@ -278,7 +278,7 @@ func TestRegistrar_waitsForItsOwnSlowBrokerAtTheStop(t *testing.T) {
 	r := &registrar{broker: b, bus: newStandbyBus(dial(t, "nats://"+proxy.Addr))}
 	proxy.Hold()
 	defer time.AfterFunc(1500*time.Millisecond, proxy.Release).Stop() // Close alone waits for a second.
-	if err := r.closeBus(testkit.Soon(t)); err != nil {
+	if err := r.closeBus(testkit.Soon(t), r.bus); err != nil {
 		t.Error(err)
 	}
 }

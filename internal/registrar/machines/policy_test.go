@@ -87,7 +87,8 @@ func TestTracker_M6_leavesTheStoreAloneWithoutEphemeralMachines(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.add("kept")
-	if w.server().expire(t.Context(), time.Now()); w.reads > 0 {
+	w.server().expire(t.Context(), time.Now())
+	if w.reads > 0 {
 		t.Errorf("it reads the store %d times", w.reads)
 	}
 }
@@ -141,7 +142,8 @@ func TestTracker_M5_cordonsNoUnknownOrRemovedMachine(t *testing.T) {
 func TestTracker_M5_tellsANodeThatHasNotDescribedItself(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, node, told := newWorld(t), identity.New(), 0
+		w, node := newWorld(t), identity.New()
+		told := 0
 		w.bus = tappedBus{w.bus, func(subject string) {
 			if subject == enroll.PolicySubject("default", node.String()) {
 				told++
@@ -150,7 +152,8 @@ func TestTracker_M5_tellsANodeThatHasNotDescribedItself(t *testing.T) {
 		gpu, s := w.add("gpu"), w.server()
 		s.labels = []string{Login{node, gpu.Hash}.Label()}
 		s.round()
-		if s.sendCordons(); told > 0 {
+		s.sendCordons()
+		if told > 0 {
 			t.Error("the node hears of a cordon that its machine has never had")
 		}
 		if _, err := s.SetCordon(t.Context(), gpu.ID(), enroll.Cordon{IsOn: true, By: "alice"}); err != nil || told == 0 {

@@ -268,14 +268,16 @@ func TestTracker_tellsNodesOfTheServersOnceItKnowsThem(t *testing.T) {
 	gpu, s := w.add("gpu").Hash, w.server()
 	s.connect("gpu", gpu, serving(gpu, "p"))
 	s.round()
-	if s.sendServers(); told != 0 {
+	s.sendServers()
+	if told != 0 {
 		t.Error("a server that has not announced itself sends a list")
 	}
 	if err := w.service.Announce(enroll.Server{Name: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	s.sendServers()
-	if s.sendServers(); told != 1 {
+	s.sendServers()
+	if told != 1 {
 		t.Errorf("the node gets the list %d times, want once", told)
 	}
 }

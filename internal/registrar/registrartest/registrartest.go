@@ -6,9 +6,9 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
-	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // Start starts a registrar on free local ports until the test ends, and returns the URL at which nodes join it.
@@ -25,7 +25,7 @@ func StartWithKeys(t testing.TB, dir string) (url string) {
 	const free = "127.0.0.1:0"
 	urls := make(chan string, 1)
 	// Fresh says that the cluster is new, so the registrar need not wait for earlier leases to expire.
-	cfg := daemon.Config{HTTP: free, NATSListen: free, Gossip: free, Keys: dir, Fresh: true, StopGrace: testkit.Timeout}
+	cfg := daemon.Config{HTTP: free, NATSListen: free, Gossip: free, Keys: dir, Fresh: true, StopGrace: time.Minute}
 	cfg.Ready = func(r daemon.Ready) error {
 		urls <- r.NATSURL
 		return nil

@@ -94,7 +94,8 @@ func RunningLocal() (l Local, ok bool, err error) { return running(LocalFile) }
 // NamedLocal returns the local cluster that the environment names. ok is false if no variable has an address, or if one
 // of them may mean another cluster.
 func NamedLocal() (l Local, ok bool) {
-	nats, gateway, registrar := os.Getenv("TANDEM_CLUSTER"), os.Getenv("TANDEM_GATEWAY"), os.Getenv("REGISTRAR_ADDR")
+	nats, gateway := os.Getenv("TANDEM_CLUSTER"), os.Getenv("TANDEM_GATEWAY")
+	registrar := os.Getenv("REGISTRAR_ADDR")
 	if nats+gateway+registrar == "" {
 		return l, false
 	}

@@ -148,7 +148,8 @@ func TestCancel_isReportedOnceForAUniqueRun(t *testing.T) {
 				_, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: d.run.ID})
 				w.must(err)
 			}
-			if d.heard(); len(d.cancels()) != want {
+			d.heard()
+			if len(d.cancels()) != want {
 				w.Errorf("with the text %q, the dispatcher gets %+v", unique, d.cancels())
 			}
 		})

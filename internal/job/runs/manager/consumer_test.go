@@ -46,7 +46,8 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 	var a queue.Answer
 	r, _, err := queue.DecodeRequest(data)
 	d.mu.Lock()
-	isAway, delay, need := d.isAway, d.delay, d.need
+	isAway, delay := d.isAway, d.delay
+	need := d.need
 	d.mu.Unlock()
 	if isAway {
 		return nil, errors.New("no server")
@@ -321,7 +322,8 @@ func TestTake_asksForNothingOnceItStopsTaking(t *testing.T) {
 		d := w.emptyQueue()
 		w.manager.StopTaking()
 		w.offerRuns("alice", 1, "none")
-		if d.heard(); len(d.wants()) > 0 {
+		d.heard()
+		if len(d.wants()) > 0 {
 			w.Errorf("the node wants %+v", d.wants())
 		}
 	})

@@ -275,7 +275,8 @@ func (s slowStore) Request(ctx context.Context, subject string, data []byte) ([]
 	}
 	answer, refused := s.dispatcher.Request(ctx, subject, data)
 	var a queue.Answer
-	if err = errors.Join(err, refused, queue.Unmarshal(answer, &a)); len(a.Assigned) > 0 {
+	err = errors.Join(err, refused, queue.Unmarshal(answer, &a))
+	if len(a.Assigned) > 0 {
 		large := a.Assigned[0]
 		large.Run.ID, large.Waiting.Parts = identity.New(), []identity.UUID{identity.New()}
 		a.Assigned = append(a.Assigned, large)
@@ -293,7 +294,8 @@ func TestNotes_doNotWaitForTheDownloadOfAnotherRun(t *testing.T) {
 		d.latency = 10 * time.Millisecond
 		queue.ClientOf(w.far.Journal()).Bus = slowStore{d}
 		w.offerRuns("alice", 2, "nap")
-		if time.Sleep(noteTimeout); begun.Load() != 1 {
+		time.Sleep(noteTimeout)
+		if begun.Load() != 1 {
 			w.Errorf("%d runs have begun during the download, want 1", begun.Load())
 		}
 		d.heard()

@@ -144,7 +144,8 @@ func TestCounter_holdsNoPlaceWhileItPauses(t *testing.T) {
 		w.offerNaps(naps(10, 0)).after(time.Second)
 		slot := w.manager.openSlot(w.far.Portal(w.actor.ID()), "nap")
 		defer slot.Release()
-		if synctest.Wait(); !slot.Report().IsGranted {
+		synctest.Wait()
+		if !slot.Report().IsGranted {
 			w.Error("the place is taken")
 		}
 	})

@@ -25,7 +25,8 @@ func TestResults_R20_areOfferedOnlyIfLargeAndNotPrivate(t *testing.T) {
 	} {
 		inWorld(t, Limits{}, func(w *world) {
 			d := w.offerSpec(c.Spec, func(d *dispatcher) { d.waiting.Private, d.need = c.isPrivate, queue.ResultUnneeded })
-			if d.heard(); len(requestsOf[*queue.OfferResults](d)) > 0 != c.want {
+			d.heard()
+			if len(requestsOf[*queue.OfferResults](d)) > 0 != c.want {
 				w.Errorf("a %s result is offered: %t", name, !c.want)
 			}
 		})
