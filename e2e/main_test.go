@@ -41,7 +41,7 @@ const testsAtOnce, trialsAtOnce = 8, 5
 // except in the long trials, which are about faults. A test that waits for the loss of a link asks for usualLinks.
 const (
 	patientLinks = "TANDEM_LIMITS_LINK_TIMEOUT=30s"
-	usualLinks   = "TANDEM_LIMITS_LINK_TIMEOUT="
+	usualLinks   = "TANDEM_LIMITS_LINK_TIMEOUT=3s"
 )
 
 // linkTimeout returns the link timeout for a node in this process, which is that of the other processes.

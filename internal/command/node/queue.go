@@ -31,7 +31,8 @@ LATER counts the runs that are not due: they wait for a time, or for the end of 
 
 --functions shows a row for each function of a pool, a Go actor or a kind of entities.
 OLDEST is how long its oldest due run has waited, and OLDEST-READY the longest that a run
-has needed only a worker. If there are too many functions, _OTHER adds up the rest.
+has needed only a worker. A delayed run or a retry counts from the start of the minute in
+which it became due. If there are too many functions, _OTHER adds up the rest.
 
 Standard error says what needs an operator. It names silent nodes, and says when their
 runs will be settled. Through a gateway, the token needs the scope observe.

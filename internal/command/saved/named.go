@@ -29,9 +29,19 @@ func AddNamedLocal(root *cobra.Command) {
 	}
 }
 
-// NamedLocal is [logins.NamedLocal], but without the keys in a job, which does not get the rights of its user.
+// NamedLocal returns the local cluster that the environment names. ok is false if no variable has an address, or if one
+// of them may mean another cluster. A job does not get the keys, which have the rights of its user.
 func NamedLocal() (l logins.Local, ok bool) {
-	l, ok = logins.NamedLocal()
+	if !slices.ContainsFunc(clusterVars, func(name string) bool { return os.Getenv(name) != "" }) {
+		return l, false
+	}
+	fits := func(name string, values ...string) bool {
+		return os.Getenv(name) == "" || slices.Contains(values, os.Getenv(name))
+	}
+	l, ok = logins.FindLocal(func(l logins.Local) bool {
+		hasAddresses := fits(clusterVar, l.NATS) && fits(gatewayVar, l.Gateway) && fits("REGISTRAR_ADDR", l.Registrars...)
+		return hasAddresses && fits("TANDEM_REALM", l.Realm)
+	})
 	if hasNoLogin() {
 		l.Keys = ""
 	}

@@ -70,7 +70,11 @@ func tryExpiry(w *world, hinder func(*world, discovery.NodeRecord)) {
 func TestTracker_M6_expiryEndsNoNodeThatIsBackWithANewKey(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	spot, s := w.add("spot"), w.server()
+	spot, err := w.service.State.Admit(enroll.Applicant{Name: "spot", RemoveAfter: time.Minute}, "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := w.server()
 	s.connect("spot", spot.Hash, serving(spot.Hash, "p"))
 	s.round()
 	s.labels = nil

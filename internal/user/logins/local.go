@@ -3,7 +3,6 @@ package logins
 import (
 	"errors"
 	"os"
-	"slices"
 	"strconv"
 	"time"
 
@@ -40,7 +39,7 @@ var ErrAnnounced = errors.New("another local cluster runs already")
 // Announce lets commands and clients find l, until withdraw is called or the process ends.
 func Announce(l Local) (withdraw func(), err error) { return announce(LocalFile, l, announceTimeout) }
 
-// AnnounceFurther is [Announce] for a cluster that runs beside the announced one. Only [NamedLocal] finds it.
+// AnnounceFurther is [Announce] for a cluster that runs beside the announced one. Only [FindLocal] finds it.
 func AnnounceFurther(l Local) (withdraw func(), err error) {
 	for _, name := range localFiles()[1:] {
 		if withdraw, err = announce(name, l, 0); !errors.Is(err, ErrAnnounced) {
@@ -91,21 +90,10 @@ func announce(name string, l Local, timeout time.Duration) (withdraw func(), err
 // RunningLocal returns the local cluster. ok is false if none runs. It removes the file of one that was killed.
 func RunningLocal() (l Local, ok bool, err error) { return running(LocalFile) }
 
-// NamedLocal returns the local cluster that the environment names. ok is false if no variable has an address, or if one
-// of them may mean another cluster.
-func NamedLocal() (l Local, ok bool) {
-	nats, gateway := os.Getenv("TANDEM_CLUSTER"), os.Getenv("TANDEM_GATEWAY")
-	registrar := os.Getenv("REGISTRAR_ADDR")
-	if nats+gateway+registrar == "" {
-		return l, false
-	}
-	fits := func(variable string, values ...string) bool {
-		return variable == "" || slices.Contains(values, variable)
-	}
+// FindLocal returns the first running local cluster that fits. It skips files that it cannot read.
+func FindLocal(fits func(Local) bool) (l Local, ok bool) {
 	for _, name := range localFiles() {
-		l, ok, _ := running(name) // Whoever names a cluster does not depend on these files.
-		hasAddresses := fits(nats, l.NATS) && fits(gateway, l.Gateway) && fits(registrar, l.Registrars...)
-		if ok && hasAddresses && fits(os.Getenv("TANDEM_REALM"), l.Realm) {
+		if l, ok, _ := running(name); ok && fits(l) {
 			return l, true
 		}
 	}

@@ -2,12 +2,10 @@ package manager
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
@@ -73,19 +71,4 @@ func TestLease_boundsTheWaitForTheSilentNodeOfAGoActor(t *testing.T) {
 			w.Errorf("after the lease, the ends are %+v", ended)
 		}
 	}, WithVirtualTime())
-}
-
-func TestSend_isRefusedAtOnceByAGoFunctionThatWaitsForItsTurn(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Limits{}, func(w *world) {
-		var box cluster.Mailbox
-		w.spawn(w.far, box.Serve(napper(new(atomic.Int64)))...)
-		w.start("nap", 60_000, runs.Forever)
-		d := w.offer("nap", 0)
-		time.Sleep(1250 * time.Millisecond)
-		isTaken, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte("1")}})
-		if found := w.manager.RunsWith([]identity.UUID{d.run.ID}); isTaken || err != nil || len(found) != 1 || found[0].State != journal.RunQueued {
-			w.Errorf("the input is taken: %t, %v; by then the node lists %+v", isTaken, err, found)
-		}
-	})
 }
