@@ -163,6 +163,10 @@ func (p *Pool) acceptHello(w *proc, f *worker.Frame) error {
 		return err
 	}
 	w.endpoints, w.features = f.Endpoints, f.Features
+	// The hello is that of an adapter, which passes JSON on as it is. The server behind it may refuse 10.0 for an integer.
+	if w.cfg.Protocol == HTTP || w.cfg.Protocol == MCP {
+		w.features = slices.DeleteFunc(w.features, func(f worker.Feature) bool { return f == worker.FeatureFloats })
+	}
 	w.conn.SetMaxBytes(w.maxBytes())
 	// Such a worker promises never to tag the output of one owner's work with another owner's job. A job may then read
 	// the output with its tag even while it shares the worker with other owners.
