@@ -10,6 +10,7 @@ import (
 // OnEnd has f run in a last turn of the actor of ctx, after its other work and before its name moves. reason is the
 // [*Canceled] that has ended the actor; see also [ErrMoved]. Hooks run newest first, and share a fresh ctx that lasts for
 // CancelGrace. None runs after a failed Serve, a panic in a turn, or a lost lease. During [Node.Close], they cannot call actors.
+// Work that ignores its cancel is abandoned. Hooks then run beside it, unless it has the turn: then they fail without running.
 //
 // Any error of f is a failure, and so is a hook that a panic or a lost lease keeps from running. The node logs it,
 // and the nursery that owns the actor gets it. See also [EndError].
