@@ -21,11 +21,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/runner"
 )
 
-// These are the environment variables of the settings limits.link_timeout and join_timeout. Other commands read them, too.
-const (
-	linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"
-	joinTimeoutVar = "TANDEM_JOIN_TIMEOUT"
-)
+// linkTimeoutVar is the environment variable of the setting limits.link_timeout. Other commands read it, too.
+const linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"
 
 // A member holds the flags of commands that join a cluster.
 type member struct{ runner.Member }
@@ -33,6 +30,8 @@ type member struct{ runner.Member }
 func addMember(cmd *cobra.Command) *member {
 	m := new(member)
 	addMemberFlags(cmd.Flags(), &m.Member)
+	m.Realm = cmp.Or(os.Getenv("TANDEM_REALM"), m.Realm) // Nodes get it with their other settings.
+	cmd.Flags().Lookup("realm").Usage += "; also $TANDEM_REALM"
 	return m
 }
 
@@ -84,13 +83,6 @@ func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context
 	if err := runner.CheckLinkTimeout(m.LinkTimeout); err != nil {
 		return err
 	}
-	patience := runner.DefaultJoinTimeout
-	if text := os.Getenv(joinTimeoutVar); text != "" {
-		if patience, err = duration.Parse(text); err != nil || patience <= 0 {
-			return cli.Errorf(cli.Usage, "give a duration, like 30s", "$%s is %.40q: not a positive duration", joinTimeoutVar, text)
-		}
-	}
-	m.JoinTimeout = max(m.JoinTimeout, patience) // The command may have been told to wait for longer.
 	defer catchBrokenPipe()()
 	shutdown, err := otelsetup.Start(ctx, service, logging.New(cmd.ErrOrStderr(), slog.LevelWarn))
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/process/stopsignal"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
 	"github.com/tandem-actors/tandem/journal"
@@ -70,7 +71,7 @@ be settled, and goes on waiting.`,
 		}
 		deadline := time.Now().Add(timeout)
 		c.isExpected = timeout > 0
-		c.JoinTimeout = timeout
+		c.JoinTimeout = max(timeout, runner.DefaultJoinTimeout)
 		return c.withCluster(cmd, "node-wait", func(ctx context.Context, to remote.Cluster) error {
 			if timeout > 0 {
 				var stop context.CancelFunc
