@@ -117,7 +117,7 @@ func (c *crowd) await(what string, check func() bool) {
 	}
 }
 
-// As many jobs as there are workers on all nodes run at once.
+// As many jobs as there are workers on all nodes run at once. The simulation in package spread has jobs that come together.
 func TestQueue_everyWorkerGetsAJob(t *testing.T) {
 	t.Parallel()
 	for _, queue := range []int{0, -1} {
@@ -132,6 +132,7 @@ func TestQueue_everyWorkerGetsAJob(t *testing.T) {
 						t.Error(err)
 					}
 				})
+				c.await("the job runs", func() bool { return c.files() > i }) // See occupy.
 			}
 			wg.Wait()
 			for _, p := range c.pools {
