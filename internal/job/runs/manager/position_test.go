@@ -5,11 +5,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
+	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 func TestPosition_isSavedAtOnceAndAtTheStop(t *testing.T) {
@@ -45,7 +47,8 @@ func TestPosition_isSavedAtOnceAndAtTheStop(t *testing.T) {
 func TestPosition_onAFailingDiskHoldsUpNoStop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
+		var printed testkit.Log
+		dir, log := t.TempDir(), printed.Logger()
 		if err := os.MkdirAll(filepath.Join(dir, "position", "in the way"), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -56,6 +59,9 @@ func TestPosition_onAFailingDiskHoldsUpNoStop(t *testing.T) {
 		k := newPositionKeeper(f)
 		k.advance(&queue.Position{Commit: 1})
 		k.saveAll(ctx, log)
+		if strings.Count(printed.String(), "position of the store cannot be saved") != 1 {
+			t.Errorf("want one warning for all tries, got:\n%s", printed.String())
+		}
 	})
 }
 
