@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
@@ -47,5 +48,42 @@ func TestAdds_areAnsweredAlthoughTheirRunsExceedAMessage(t *testing.T) {
 		}
 		wg.Wait()
 		d.Close()
+	})
+}
+
+func addsOf(inOrder bool, starts ...*queue.Add) *queue.Adds {
+	r := &queue.Adds{InOrder: inOrder}
+	for _, a := range starts {
+		r.All = append(r.All, queue.Marshal(a))
+	}
+	return r
+}
+
+func TestAdds_inOrderEndWithTheFirstRefusal(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for inOrder, answers := range map[bool]int{true: 2, false: 3} {
+			last := start()
+			got := w.answerToMessage(addsOf(inOrder, start(), start(withID(identity.UUID{})), last)).Added
+			if len(got) != answers || got[0].Refusal != 0 || got[1].Refusal == 0 {
+				w.Errorf("in order: %t; got %+v, want %d answers, of which the second is a refusal", inOrder, got, answers)
+			}
+			if isQueued := w.entries[last.Record.Run.ID] != nil; isQueued == inOrder {
+				w.Errorf("in order: %t; the start after the refused one is queued: %t", inOrder, isQueued)
+			}
+		}
+	})
+}
+
+func TestAdds_areAnsweredWithoutTheRunsThatTheSenderKnows(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first := start(withKey(1, 1))
+		id := first.Record.Run.ID
+		got := w.answerToMessage(addsOf(false, first, start(withKey(1, 1)))).Added
+		if len(got) != 2 || got[0] != (queue.Added{ID: id}) {
+			w.Fatalf("got %+v, want two answers, and only an id in the first", got)
+		}
+		if run := got[1].Run; run == nil || run.ID != id {
+			w.Errorf("the repeat gets %+v, want the run %v", run, id)
+		}
 	})
 }

@@ -57,6 +57,34 @@ func TestAwait_isAnsweredWithoutARunWhenItsTimeIsUp(t *testing.T) {
 	})
 }
 
+func TestAwait_causesNoMessageWhileTheRunWaits(t *testing.T) {
+	inWorld(t, func(w *world) {
+		id := w.add(withPlan(queue.Plan{Delay: time.Millisecond}))
+		clear(w.sent)
+		w.awaits(id)
+		w.pass(time.Millisecond)
+		if w.entries[id].Waiting.IsDelayed || len(w.sent) > 0 {
+			w.Errorf("got the messages %q, want the delay to end without any", w.sent)
+		}
+	})
+}
+
+// A look at all readers in each round would slow down every request.
+func TestAwait_timesOutOnlyWithTheMaintenance(t *testing.T) {
+	inWorld(t, func(w *world) {
+		answer := w.awaits(w.add())
+		time.Sleep(queue.Park)
+		w.add()
+		if answer() != nil {
+			w.Error("the round of another request has looked at the reader")
+		}
+		w.pass(0)
+		if answer() == nil {
+			w.Error("the maintenance has not answered the reader")
+		}
+	})
+}
+
 func TestAwait_refusesAnUnknownRun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.expect(queue.Unknown, &queue.Await{Run: identity.New()})
@@ -186,6 +214,8 @@ func TestQ38_onlyANodesEndOfAQueuedRunIsGiven(t *testing.T) {
 		for what, change := range map[string]func(*store.Entry){
 			"a run that the registrars have given up": func(e *store.Entry) { e.Verdict = store.Given },
 			"a run that was never queued":             func(e *store.Entry) { e.Record.Run.Stored = false },
+			"a run that has never begun":              func(e *store.Entry) { e.Record.Run.Begun = time.Time{} },
+			"a run that is known only from a list":    func(e *store.Entry) { e.Source = store.FromList },
 		} {
 			id := w.add()
 			e := &store.Entry{Record: &w.returns42(w.takes(a, id)[0]).Ended[0], Source: store.FromReport}

@@ -120,3 +120,18 @@ func (w *world) cancelsWithFewSpans(n int) {
 	}
 	wantSpans(canceltrace.MaxInQueue, request.Cancel.By)
 }
+
+func TestCancelSpans_needNoBodyOfARunThatHasSucceeded(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, first := w.join("a", "job"), w.add()
+		second := w.add(after(first, queue.Plan{}))
+		w.ask(w.ends(w.takes(a, first)[0], journal.RunOK))
+		w.onGet = func(ids []identity.UUID, whole bool) {
+			if whole && slices.Contains(ids, first) {
+				w.Error("the body of the awaited run is read")
+			}
+		}
+		w.pass(0)
+		w.takes(a, second)
+	})
+}

@@ -165,3 +165,137 @@ func TestChain_Q27OutlastsItsDispatcher(t *testing.T) {
 		w.is(journal.RunCanceled, steps[1:]...)
 	})
 }
+
+// countReadsOf counts from now on how often the store is asked for id.
+func (w *world) countReadsOf(id identity.UUID) *int {
+	n := new(int)
+	w.onGet = func(ids []identity.UUID, _ bool) {
+		if slices.Contains(ids, id) {
+			*n++
+		}
+	}
+	return n
+}
+
+func TestChain_Q27IsSearchedOnlyForTheFirstRequest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first := w.begins(w.join("a", "job"), w.add())
+		request := cancelsChain(w.add(after(first.ID, queue.Plan{})))
+		w.expect(0, request)
+		reads := w.countReadsOf(first.ID)
+		if got := w.expect(0, request).Tree; got.Descendants != 1 || *reads != 0 {
+			w.Errorf("the repeat gets %+v after %d reads of the other step, want one run on a node, and no read", got, *reads)
+		}
+	})
+}
+
+func TestChain_Q27SparesWhatFollowsAMemberThatIsDone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		done := w.begins(w.join("a", "job"), w.add())
+		w.ask(w.ends(done, journal.RunOK))
+		open, other := w.add(), w.add(after(done.ID, queue.Plan{}))
+		join := w.add(afterAll(false, done.ID, open))
+		w.expect(0, cancelsChain(join))
+		w.is(journal.RunCanceled, open, join)
+		w.is(journal.RunQueued, other)
+	})
+}
+
+func TestChain_Q27CancelsNothingIfItsSearchTakesTooLong(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first := w.add()
+		second := w.add(after(first, queue.Plan{}))
+		w.onGet = func([]identity.UUID, bool) { time.Sleep(pastTimeout + time.Millisecond) }
+		w.expect(queue.Invalid, cancelsChain(first))
+		w.is(journal.RunQueued, first, second)
+	})
+}
+
+// In a hugeBatchPast, each batch has more runs than anybody asks for.
+type hugeBatchPast struct{ goodPast }
+
+func (hugeBatchPast) BatchRuns(_ context.Context, _ identity.UUID, _ string, limit int) ([]identity.UUID, error) {
+	return make([]identity.UUID, limit), nil
+}
+
+func TestChain_Q27CancelsNothingIfItAwaitsAHugeBatch(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.Past = hugeBatchPast{}
+		batch := identity.New()
+		member := w.add(inBatch(batch))
+		last := w.add(after(batch, queue.Plan{}))
+		w.expect(queue.Invalid, cancelsChain(last))
+		w.is(journal.RunQueued, member, last)
+	})
+}
+
+func TestChain_Q27TakesNoCallForABatch(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.Past = hugeBatchPast{} // A question about a batch would end the search.
+		ofCall, ended := w.add(under(identity.New())), w.add()
+		last := w.add(after(ended, queue.Plan{AfterAny: true}))
+		w.ask(cancels(ended))
+		w.expect(0, cancelsChain(ended))
+		w.is(journal.RunCanceled, last)
+		w.is(journal.RunQueued, ofCall)
+	})
+}
+
+func TestChain_Q27ReadsWhatFollowsAParentOnceForAllItsSteps(t *testing.T) {
+	inWorld(t, func(w *world) {
+		parent := w.add()
+		first := w.add(under(parent))
+		second := w.add(under(parent), after(first, queue.Plan{}))
+		other := w.add(after(parent, queue.Plan{}))
+		reads := w.countReadsOf(other)
+		w.expect(0, cancelsChain(first))
+		w.is(journal.RunCanceled, first, second)
+		w.is(journal.RunQueued, parent, other)
+		if *reads != 1 {
+			w.Errorf("the run after the parent is read %d times, want once", *reads)
+		}
+	})
+}
+
+func TestChain_Q27DoesNotGoBackThroughOlderChains(t *testing.T) {
+	inWorld(t, func(w *world) {
+		oldest := w.add()
+		old := w.add(after(oldest, queue.Plan{AfterAny: true}))
+		other := w.add(after(old, queue.Plan{AfterAny: true}))
+		w.round(cancels(old), cancels(oldest))
+		w.pass(2 * clockSlack)
+		ended := w.add(func(a *queue.Add) { a.Record.Run.Since = time.Now() })
+		w.ask(cancels(ended))
+		reads := w.countReadsOf(oldest)
+		w.expect(0, cancelsChain(ended))
+		w.is(journal.RunQueued, other)
+		if *reads != 0 {
+			w.Error("the search reads what precedes a run that had ended before the chain began")
+		}
+	})
+}
+
+// In a furtherRootPast, each tree has one further root.
+type furtherRootPast struct {
+	goodPast
+	further identity.UUID
+}
+
+func (p furtherRootPast) Roots(_ context.Context, root identity.UUID) ([]identity.UUID, error) {
+	return []identity.UUID{root, p.further}, nil
+}
+
+// Unlike the steps of a chain, the further roots of a tree are not checked for their owner.
+func TestTree_Q18SparesAFurtherRootOfAnotherOwner(t *testing.T) {
+	inWorld(t, func(w *world) {
+		calls := make([]identity.UUID, 2*journal.LineageEnd)
+		for i := range calls {
+			calls[i] = identity.New()
+		}
+		own, foreign := w.add(under(calls...)), w.add(under(calls...), by("bob"))
+		w.cfg.Past = furtherRootPast{further: foreign}
+		w.expect(0, &queue.Tree{Root: calls[0], By: "alice", Cancel: &queue.Cancel{ID: identity.New()}})
+		w.is(journal.RunCanceled, own)
+		w.is(journal.RunQueued, foreign)
+	})
+}

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -330,5 +331,31 @@ func TestWhy_Q21SaysWhenTheWaitForAMissingEndpointEnds(t *testing.T) {
 		id := w.add(at("new"))
 		w.lacks(old, 5*time.Second)
 		w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "it lacks new; it waits until"})
+	})
+}
+
+func TestDeploy_Q28TakesARefusalForNoChangeOfCode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := version{ActorID: w.join("a", "job"), reloads: 1}
+		w.ask(a.wants())
+		w.lacks(a.ActorID, time.Second)
+		w.add()
+		w.rejects(a, 0)
+		w.tries(a.wants(), false)
+	})
+}
+
+func TestWhy_Q21AnEntityAwaitsNoCodeInANewTerm(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add(forCart("a"), checked)
+		x := wantsCarts(w.joinHost())
+		x.Wants[0].Workers, x.Wants[0].Lacks = 0, []string{"new"}
+		id := w.add(forCart("a"), at("new"))
+		w.newTerm()
+		w.ask(x)
+		w.pass(time.Second)
+		if got := w.why(id); got.Cause != journal.WaitNoPool || strings.Contains(got.Text, "deploy") {
+			w.Errorf("the wait is %+v, want one for a host, and none for a deploy", got)
+		}
 	})
 }

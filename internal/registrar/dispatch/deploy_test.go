@@ -146,3 +146,42 @@ func TestDeploy_Q28TriesTheSameCodeOnlyTwice(t *testing.T) {
 		w.tries(asks(a, 1, "old"), false)
 	})
 }
+
+func TestDeploy_Q29ANewTermProlongsNoWaitThatBeginsInIt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.joinWith("a", "old")
+		w.add()
+		w.newTerm()
+		w.rejects(a, 2*time.Second)
+		w.spares(a, time.Second)
+		w.lastTries(a)
+	})
+}
+
+func TestDeploy_Q29CountsFromWhenTheLastActorHasRefused(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const wait = 10 * time.Second
+		a, busy := w.join("a", "job"), w.join("busy", "job")
+		id := w.add(at("new"), withPlan(queue.Plan{Extras: queue.Extras{DeployWait: wait}}))
+		w.lacks(a, wait)
+		w.leave(busy)
+		w.lacks(a, wait)
+		w.is(journal.RunQueued, id)
+		w.lacks(a, 2*refusalTimeout)
+		w.is(journal.RunFailed, id)
+	})
+}
+
+func TestDeploy_Q29WritesEachOfManyRunsOnceToBeginItsWait(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		ids := w.addInOneRound(roundRuns+1, at("new"), withPlan(queue.Plan{Extras: queue.Extras{DeployWait: time.Hour}}))
+		w.lacks(a, time.Second)
+		w.pass(maintainEvery) // One run is left from the last maintenance.
+		for _, id := range ids {
+			if e := w.entries[id]; !e.Waiting.Deploy.IsWaiting || e.Record.Run.Moves != 1 {
+				w.Fatalf("a run has %+v after %d changes, want a wait after one", e.Waiting.Deploy, e.Record.Run.Moves)
+			}
+		}
+	})
+}

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -137,5 +139,64 @@ func TestDispatcher_soonOffersWaitingRunsToANewActor(t *testing.T) {
 		if got := notices.Load(); got != 1 {
 			w.Errorf("the node gets %d notices within %v, want 1", got, offerEvery)
 		}
+	})
+}
+
+// answerToMessage passes r to a dispatcher as the bus would, and returns the answer.
+func (w *world) answerToMessage(r queue.Request) (a queue.Answer) {
+	w.Helper()
+	delete(w.sent, "reply")
+	w.deliver(encode(r))
+	w.check(queue.Unmarshal(w.sent["reply"], &a))
+	return a
+}
+
+func TestDispatcher_refusesAMessageThatWouldHoldUpItsRound(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for what, r := range map[string]queue.Request{
+			"a long forecast":       make(queue.Forecast, journal.MaxPage+1),
+			"too many waiters":      make(queue.Waiters, journal.MaxPage+1),
+			"too many starts":       &queue.Adds{All: slices.Repeat(addsOf(false, start()).All, queue.MaxAdds+1)},
+			"a message of no start": addsOf(true),
+		} {
+			if got := w.answerToMessage(r); got.Refusal != queue.Invalid || w.commits != 0 {
+				w.Errorf("%s gets the refusal %d after %d commits, want it invalid at once", what, got.Refusal, w.commits)
+			}
+		}
+	})
+}
+
+func TestInbox_dropsRequestsWhileItsBytesAreUsedUp(t *testing.T) {
+	t.Parallel()
+	in := &inbox{calls: make(chan *call, 3)}
+	for _, when := range []string{"at first", "after a round"} {
+		for range cap(in.calls) {
+			in.put(&call{size: maxCallBytes / 2})
+		}
+		if got := len(in.calls); got != 2 {
+			t.Fatalf("%s, %d requests wait, want 2", when, got)
+		}
+		in.gather(<-in.calls)
+	}
+}
+
+// A termWithBodiesOnly fails the reads without bodies, such as those of the search for a chain.
+type termWithBodiesOnly struct{ *memoryStore }
+
+func (t termWithBodiesOnly) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+	if !whole {
+		return nil, errors.New("the read has failed")
+	}
+	return t.memoryStore.Get(ctx, ids, whole)
+}
+
+func TestDispatcher_aFailedReadLeavesAllRequestsOfItsRoundUnanswered(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first, second := w.add(), w.add()
+		w.queueState.round.store = termWithBodiesOnly{&w.memoryStore}
+		if got := w.round(cancelsChain(first), cancelsChain(second)); got[0] != nil || got[1] != nil {
+			w.Errorf("the answers are %+v and %+v, want none", got[0], got[1])
+		}
+		w.is(journal.RunQueued, first, second)
 	})
 }
