@@ -39,3 +39,24 @@ func TestRelease_Q7SkipsRunsThatStartedSinceTheBackupOrAreCanceled(t *testing.T)
 		w.is(journal.RunCanceled, ids[1])
 	})
 }
+
+func TestReplace_Q8WaitsForTheEndOfTheWorkingRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		working := w.takes(a, w.add(inGroup))[0]
+		newer := w.add(replacesGroup)
+		w.takes(a)
+		w.ask(w.ends(working, journal.RunCanceled))
+		w.takes(a, newer)
+	})
+}
+
+func TestReplace_tracesNoCancelIfTheWorkingRunHasOne(t *testing.T) {
+	inWorld(t, func(w *world) {
+		wantSpans := w.recordSpans()
+		working := w.takes(w.join("a", "job"), w.add(inGroup))[0]
+		w.ask(cancels(working.ID))
+		w.add(replacesGroup)
+		wantSpans(0, identity.ActorID{})
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
@@ -90,6 +91,29 @@ func TestExchange_assignsFewLargeRunsInOneCommit(t *testing.T) {
 		}
 		if assigned != roundAssigned {
 			t.Errorf("one commit has assigned %d large runs, want %d", assigned, roundAssigned)
+		}
+	})
+}
+
+func TestExchange_Q10GivesNoRunWithOptionsToAnActorWithoutItsEndpoint(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add(at("other"), retries(1, 0))
+		w.takes(w.join("a", "job"))
+	})
+}
+
+// Bad inputs may lie at either end of the queue.
+func TestExchange_triesAFailingNodeWithTheNewestRunAndThenAMiddleOne(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.finishes(w.join("good", "job"), w.add())
+		bad := w.join("bad", "job")
+		for _, r := range w.takes(bad, w.addMany(8)...) {
+			w.ask(w.ends(r, journal.RunFailed))
+		}
+		ids := w.addMany(6)
+		for _, want := range []int{5, 2} {
+			w.pass(time.Minute)
+			w.ask(w.ends(w.takes(bad, ids[want])[0], journal.RunFailed))
 		}
 	})
 }

@@ -121,6 +121,12 @@ func TestGroup_Q8_pausesInANewTermIfARunMayBeLost(t *testing.T) {
 			}
 			return passed
 		},
+		"released from a hold": func(w *world, _ identity.ActorID) identity.UUID {
+			id := w.add(inGroup)
+			w.backup()()
+			w.ask(queue.Release{Run: id})
+			return id
+		},
 		"stored by an earlier release": func(w *world, _ identity.ActorID) identity.UUID {
 			id := w.add(inGroup)
 			w.entries[id].Waiting.Ahead = nil
@@ -139,4 +145,13 @@ func TestGroup_Q8_pausesInANewTermIfARunMayBeLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A new term keeps this field of all waiting runs in memory while it loads.
+func TestGroup_aRunOutsideOfGroupsStoresNothingAboutThem(t *testing.T) {
+	inWorld(t, func(w *world) {
+		if ahead := w.entries[w.add()].Waiting.Ahead; ahead != nil {
+			w.Errorf("the run is stored as waiting behind %v", *ahead)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"strings"
@@ -335,5 +336,48 @@ func TestRollback_Q23IsNoticedAfterARestore(t *testing.T) {
 		after()
 		w.shows(a, seen)
 		w.hasHeld(3, queue.HoldRollback)
+	})
+}
+
+func TestRelease_Q7FreesOnlyWhatItSelects(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, batch := w.join("a", "job"), identity.New()
+		id := w.add(inBatch(batch))
+		w.backup()()
+		w.expect(queue.Unknown, queue.Release{Run: identity.New()})
+		for _, other := range []queue.Release{{Batch: identity.New()}, {Actor: "mill"}, {Owner: "bob"}} {
+			w.ask(other)
+			other.Run = id
+			w.ask(other)
+			w.takes(a)
+		}
+		if got := w.ask(queue.Release{Run: id, Batch: batch, Actor: "farm", Owner: "alice"}).Count; got != 1 {
+			w.Errorf("it releases %d runs, want 1", got)
+		}
+		w.takes(a, id)
+	})
+}
+
+func TestHold_Q23PassesOverARunThatTheStoreDropsMeanwhile(t *testing.T) {
+	inWorld(t, func(w *world) {
+		dropped := w.takes(w.join("a", "job"), w.add())[0]
+		w.add()
+		w.put(store.HoldNote(queue.HoldRollback, time.Now()))
+		w.onGet = func([]identity.UUID, bool) { delete(w.entries, dropped.ID) }
+		w.newTerm()
+		w.hasHeld(1, queue.HoldRollback)
+	})
+}
+
+func TestHold_isNeitherStoredNorLoggedByAnOrdinaryTerm(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var log strings.Builder
+		w.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		w.add()
+		before := w.commits
+		w.newTerm()
+		if w.commits != before || log.Len() > 0 {
+			w.Errorf("the term begins with %d commits and the log %q, want neither", w.commits-before, log.String())
+		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/cron"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -104,5 +105,22 @@ func TestLater_Q36RunIsRefusedUntilAllServersKnowIt(t *testing.T) {
 		}
 		versions["behind"] = release.Version
 		w.takes(a, w.add(needsRelease(release.Version)))
+	})
+}
+
+func TestLater_Q36ScheduleIsRefusedBeforeAnyPoolIsKnown(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.expect(queue.Invalid, putsSchedule("s", cron.Skip, needsRelease(laterRelease)))
+		w.hasCron("")
+	})
+}
+
+func TestLater_anOrdinaryStartDoesNotListTheServers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.Versions = func() map[string]string {
+			w.Error("the servers are listed for a run that all of them know")
+			return nil
+		}
+		w.add()
 	})
 }

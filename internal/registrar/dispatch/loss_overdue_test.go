@@ -44,6 +44,10 @@ func TestLease_V7CountsAnewIfItMayHaveBegunAnew(t *testing.T) {
 			w.put(store.HoldNote(queue.HoldDatabase, time.Now()))
 			w.newTerm()
 		},
+		"a damaged checkpoint": func(w *world, _ identity.ActorID, _ journal.Run) {
+			const epochKey = 17
+			w.damageNotes(store.NoteCheckpoint, epochKey)
+		},
 		"other servers": func(w *world, _ identity.ActorID, _ journal.Run) { w.cfg.StoresLeases = false },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -368,3 +368,33 @@ func TestVerdict_Q11OfManyLargeRunsTakesSeveralRounds(t *testing.T) {
 		w.is(journal.RunLost, ids...)
 	})
 }
+
+func TestVerdict_Q11StopsWhenItsCommitIsFull(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var ids []identity.UUID
+		node, args := w.join("a", "job").Node, make([]byte, roundWritten/4)
+		for range 5 {
+			run := journal.Run{ID: identity.New(), Node: node, State: journal.RunRunning, LostAfter: time.Second}
+			w.put(&store.Entry{Record: &journal.RunRecord{Run: run, Args: args}})
+			ids = append(ids, run.ID)
+		}
+		w.newTerm()
+		w.live(2*time.Second + detector.Margin)
+		lost := slices.DeleteFunc(slices.Clone(ids), func(id identity.UUID) bool { return w.entries[id].IsOpen() })
+		if len(lost) != 4 {
+			w.Errorf("one commit has ended %d large runs, want 4", len(lost))
+		}
+		w.live(time.Second)
+		w.is(journal.RunLost, ids...)
+	})
+}
+
+// The first report of a run that was not queued may still be on its way to the store.
+func TestRenew_Q11LetsAnUnknownRunGoOn(t *testing.T) {
+	inWorld(t, func(w *world) {
+		run := journal.Run{ID: identity.New(), Node: w.join("a", "job").Node}
+		if over := w.ask(renews(run)).Over; over != nil {
+			w.Errorf("these must stop: %v", over)
+		}
+	})
+}

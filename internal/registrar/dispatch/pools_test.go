@@ -4,11 +4,13 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/cron"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -195,5 +197,27 @@ func TestName_Q10KeepsItsOnlyDeclarationWhileNoOtherPoolLoads(t *testing.T) {
 			w.pass(rewriteNameAfter / 2)
 		}
 		w.add()
+	})
+}
+
+// Clients choose these names, and each change rewrites the whole note.
+func TestName_storesNoEndpointOfExcessiveLength(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add()
+		before := w.queueState.pools.lookup("farm").Exists
+		w.add(at(strings.Repeat("x", maxExists)))
+		w.newTerm()
+		if got := w.queueState.pools.lookup("farm").Exists; !maps.Equal(got, before) {
+			w.Errorf("the store has the endpoints %v, want %v", got, before)
+		}
+	})
+}
+
+func TestName_Q25AScheduleOfAnEntityNeedsOnlyItsKind(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.expect(queue.AskNode, putsSchedule("s", cron.Skip, forCart("a")))
+		w.add(forCart("b"), checked)
+		w.joinHost()
+		w.expect(0, putsSchedule("s", cron.Skip, forCart("a")))
 	})
 }

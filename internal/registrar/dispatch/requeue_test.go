@@ -191,3 +191,46 @@ func TestRequest_Q9_ofABegunRunLeavesRoomForOthers(t *testing.T) {
 		w.hasParts(3)
 	})
 }
+
+func TestSnooze_Q30IgnoresTheRequestOfAnEarlierAssignment(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add()
+		earlier := w.ask(wants(a, 1)).Assigned[0]
+		w.ask(returns(earlier.Run))
+		x := w.snoozing(a)
+		x.Requeues = append([]queue.Requeue{{Run: earlier.Run, Waiting: earlier.Waiting}}, x.Requeues...)
+		w.ask(x)
+		w.is(journal.RunQueued, id)
+	})
+}
+
+func TestSnooze_failsIfItsNodeForbidsAnotherAttempt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add()
+		x := w.snoozing(a)
+		x.Ended[0].NoRetry = true
+		w.ask(x)
+		w.is(journal.RunFailed, id)
+	})
+}
+
+func TestSnooze_Q30ReadsTheKeptCancelsThatOtherEndsDoNotNeed(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var kept []journal.KeptCancel
+		a, reads := w.join("a", "job"), 0
+		w.cfg.KeptCancels = func(context.Context, identity.UUID) ([]journal.KeptCancel, error) {
+			reads++
+			return kept, nil
+		}
+		w.finishes(a, w.add())
+		if reads > 0 {
+			w.Errorf("a success takes %d reads of cancels, want none", reads)
+		}
+		c := &queue.Cancel{ID: identity.New(), Run: w.add(w.withPart)}
+		x := w.snoozing(a)
+		x.Requeues = nil // The queue has kept the large request itself.
+		kept = append(kept, c.KeptFor(x.Node))
+		w.ask(x)
+		w.is(journal.RunCanceled, c.Run)
+	})
+}

@@ -1,11 +1,13 @@
 package dispatch
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -182,5 +184,67 @@ func TestResult_Q37NeedsPartsOfItsSize(t *testing.T) {
 		c.Parts = []identity.UUID{part.ID, part.ID}
 		w.ask(&queue.OfferResults{Copies: []queue.ResultCopy{c}})
 		w.keepsResult(c.Run, false)
+	})
+}
+
+func TestResult_Q37ThatCanNeverFitDisplacesNoneAndIsKnownAsRefused(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		spare, huge := w.succeeds(a), w.succeeds(a)
+		step := w.add(after(spare.Run, queue.Plan{}))
+		w.offers(spare, queue.ResultKept)
+		w.ask(cancels(step))
+		w.add(after(huge.Run, queue.Plan{}))
+		huge.Size = queue.MaxKeptResult + 1
+		w.offers(huge, queue.ResultRefused)
+		w.keepsResult(spare.Run, true)
+		if got := w.ask(queue.FindResult{Run: huge.Run}).Needs; !slices.Equal(got, []queue.ResultNeed{queue.ResultRefused}) {
+			w.Errorf("a reader of the refused result is told %v", got)
+		}
+		if got := w.ask(queue.FindResult{Run: identity.New()}).Needs; got != nil {
+			w.Errorf("a reader of another result is told %v", got)
+		}
+	})
+}
+
+func TestResult_Q37UploadsFitIntoTheRoomOfResults(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.room = 3 * queue.MaxPart // Results get a sixth of that.
+		w.expect(0, &queue.Part{ID: identity.New(), IsOfResult: true})
+		w.expect(queue.Full, &queue.Part{ID: identity.New(), IsOfResult: true})
+	})
+}
+
+// offersWithReads offers c without uploading it, which must get that answer after so many reads of the store.
+func (w *world) offersWithReads(c queue.ResultCopy, want queue.ResultNeed, wantReads int) {
+	w.Helper()
+	before := w.reads
+	got := w.expect(0, &queue.OfferResults{Copies: []queue.ResultCopy{c}}).Needs[0]
+	if reads := w.reads - before; got != want || reads != wantReads {
+		w.Fatalf("the need for the result is %d after %d reads, want %d after %d", got, reads, want, wantReads)
+	}
+}
+
+func TestResult_Q37SearchesOnlyTheStepsOfItsOwnerAndFewLists(t *testing.T) {
+	inWorld(t, func(w *world) {
+		c := w.succeeds(w.join("a", "job"))
+		w.offersWithReads(c, queue.ResultUnneeded, 0)
+		w.add(by("bob"), after(w.add(by("bob")), queue.Plan{}))
+		w.round()                                     // It looks at the run for which that step waits.
+		w.offersWithReads(c, queue.ResultUnneeded, 1) // That of the run.
+		for range roundLists + 1 {                    // These steps have begun, so their lists are only in the store.
+			w.queueState.waits.steps[identity.New()] = step{runopt.ListID([]identity.UUID{identity.New()}), "alice"}
+		}
+		w.offersWithReads(c, queue.ResultWanted, 1+roundLists)
+	})
+}
+
+func TestResult_Q37IsNotNeededByATreeThatSharesTooMuch(t *testing.T) {
+	inSharing(t, func(w sharing) {
+		logo := w.begins(w.node, w.add(withText("logo")))
+		w.add(afterAnyEndOfTree(w.asking("logo")))
+		w.ask(w.ends(logo, journal.RunOK))
+		w.past.sharedErr = ErrTooLarge
+		w.offers(queue.ResultCopy{Run: logo.ID, Node: logo.Node.UUID, Size: 5}, queue.ResultUnneeded)
 	})
 }
