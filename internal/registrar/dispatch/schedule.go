@@ -27,6 +27,7 @@ type scheduleTable struct {
 
 	scheduleIndex
 	limit, ownLimit int   // maxSchedules and maxOwnSchedules.
+	few             int   // fewSchedules.
 	lastSecond      int64 // The Unix time of the last round.
 
 	declared           map[identity.NodeID]*declaration
@@ -52,8 +53,8 @@ type runAdder interface {
 func newScheduleTable(cfg *Config, rd *round, pools *poolTable, tl *timeline, runs runAdder) *scheduleTable {
 	return &scheduleTable{
 		cfg: cfg, round: rd, pools: pools, timeline: tl, runs: runs,
-		scheduleIndex: newScheduleIndex(), limit: maxSchedules, ownLimit: maxOwnSchedules, lastSecond: rd.now.Unix(),
-		declared: make(map[identity.NodeID]*declaration),
+		scheduleIndex: newScheduleIndex(), limit: maxSchedules, ownLimit: maxOwnSchedules, few: fewSchedules,
+		lastSecond: rd.now.Unix(), declared: make(map[identity.NodeID]*declaration),
 	}
 }
 
@@ -247,9 +248,6 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 		st.followDeclarations()
 	}
 	st.checkClock()
-	if at, _ := st.nextWake(); !st.round.hasCome(at) {
-		return nil
-	}
 	st.savePauses()
 	return st.tickDue(ctx)
 }

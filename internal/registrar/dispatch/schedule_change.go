@@ -142,7 +142,7 @@ func (st *scheduleTable) checkRoom(owner string, isDeclared bool) (refused queue
 // checkGrowth returns a refusal unless the schedules may take so many more bytes. They have the part of the history that
 // queued runs cannot take.
 func (st *scheduleTable) checkGrowth(bytes int64) (refused queue.Answer) {
-	if bytes <= 0 || len(st.all) < fewSchedules {
+	if bytes <= 0 || len(st.all) < st.few {
 		return refused
 	}
 	room, _ := st.cfg.Room()

@@ -18,9 +18,6 @@ const maxUncounted = 64
 
 // noteEnd makes the next maintenance count the end of r, if a schedule has queued it.
 func (st *scheduleTable) noteEnd(r *journal.Run) {
-	if r.Schedule == "" {
-		return
-	}
 	if c := st.all[queue.ScheduleKey{Owner: spread.OwnerOf(r.By), Name: r.Schedule}]; c != nil && len(c.Uncounted) > 0 {
 		st.toCount[c] = true
 	}

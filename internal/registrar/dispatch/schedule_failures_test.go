@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
 	"github.com/tandem-actors/tandem/journal"
@@ -49,4 +50,45 @@ func TestSchedule_S7CountsFailuresSinceItsLastSuccess(t *testing.T) {
 		w.expect(0, onSchedule(queue.RemoveSchedule))
 		want("the removal", 0, 0)
 	})
+}
+
+func TestSchedule_S7CountsARunOnceIfItsRequestIsRepeated(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.expect(0, putsSchedule("s", cron.Skip))
+		request := onSchedule(queue.RunSchedule)
+		w.expect(0, request)
+		w.ask(w.ends(w.begins(a, request.ID), journal.RunFailed))
+		w.pass(maintainEvery)
+		w.expect(0, request)
+		w.pass(maintainEvery)
+		if got := w.schedule().Failures; got != 1 {
+			w.Errorf("the schedule has %d failures, want 1", got)
+		}
+	})
+}
+
+// withRemovedRuns gives a schedule n runs that the history has removed before they were counted.
+func withRemovedRuns(n int) func(*scheduleData) {
+	return func(d *scheduleData) {
+		for range n {
+			d.Uncounted = append(d.Uncounted, identity.New())
+		}
+	}
+}
+
+// hasCountedAllRuns checks that a new term finds no run of a schedule to count, and no failure.
+func (w *world) hasCountedAllRuns() {
+	w.Helper()
+	w.newTerm()
+	w.readIDs = 0
+	w.pass(maintainEvery)
+	if w.readIDs != 0 {
+		w.Errorf("%d runs are left to count", w.readIDs)
+	}
+	for _, s := range w.lists("", queue.ScheduleFilter{}) {
+		if s.Failures != 0 {
+			w.Errorf("the schedule %s has %d failures, want none", s.Name, s.Failures)
+		}
+	}
 }

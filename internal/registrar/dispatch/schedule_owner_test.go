@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
@@ -81,6 +84,26 @@ func TestSchedule_S8TicksOnceAfterTheRunOfItsFormerOwner(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSchedule_S8CancelsTheRunOfItsFormerOwnerOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		spans := tracetest.NewSpanRecorder()
+		w.cfg.Traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
+		w.newTerm()
+		a := w.join("a", "job")
+		w.declaresFor(a, "alice", cron.Replace)
+		w.onlyScheduleOf("alice")
+		w.pass(time.Hour)
+		w.takes(a, w.schedule().LastRun)
+		w.declaresFor(a, "bob", cron.Replace)
+		w.onlyScheduleOf("bob")
+		w.pass(time.Hour)
+		w.live(3 * maintainEvery) // The tick is tried again while the job ends.
+		if got := len(spans.Ended()); got != 1 {
+			w.Errorf("the traces show %d cancels, want 1", got)
+		}
+	})
 }
 
 func TestSchedule_S4CanceledJobsCannotStartItAgain(t *testing.T) {

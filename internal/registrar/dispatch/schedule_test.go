@@ -57,6 +57,28 @@ func (w *world) declaresCron(a identity.ActorID, text string) {
 	w.ask(queue.Declare{Schedules: &queue.Declared{Node: a.Node, Pools: map[string][]queue.Schedule{"farm": all}}})
 }
 
+// declaresSchedules has the node of a declare n schedules of alice with that expression.
+func (w *world) declaresSchedules(a identity.ActorID, n int, text string, options ...option) {
+	all := make([]queue.Schedule, n)
+	for i := range all {
+		all[i] = *putsSchedule(strconv.Itoa(i), cron.Skip, options...).Put
+		all[i].Cron = text
+	}
+	w.ask(queue.Declare{Schedules: &queue.Declared{Node: a.Node, Pools: map[string][]queue.Schedule{"farm": all}}})
+}
+
+// hasSchedules checks that the cluster has n schedules, which all have that expression.
+func (w *world) hasSchedules(n int, text string) {
+	w.Helper()
+	var got []string
+	for _, s := range w.lists("", queue.ScheduleFilter{}) {
+		got = append(got, s.Cron)
+	}
+	if !slices.Equal(got, slices.Repeat([]string{text}, n)) {
+		w.Fatalf("the schedules have the expressions %q, want %d times %q", got, n, text)
+	}
+}
+
 func (w *world) hasCron(want string) {
 	w.Helper()
 	if got := w.schedule().Cron; got != want {
@@ -107,6 +129,9 @@ func TestSchedule_S2MakesUpOneTick(t *testing.T) {
 		w.pass(5 * time.Hour)
 		if s := w.schedule(); s.Reason == "" {
 			w.Fatalf("with a full queue, the schedule is %+v, want a reason", s)
+		}
+		if got := w.status().Suspect; got.Count != 0 {
+			w.Errorf("a full queue casts doubt on the expressions of %+v", got)
 		}
 		w.room = 1 << 30
 		w.pass(time.Second)
@@ -193,6 +218,9 @@ func TestSchedule_ofAGoActorIsFoundWithoutItsOwner(t *testing.T) {
 		}
 		w.expect(0, declaresInGo(w.join("a", "job"), "alice"))
 		w.expect(queue.Unknown, pauses("bob"))
+		other := pauses(queue.AppOwner("farm"))
+		other.Key.Name = "farm/other"
+		w.expect(queue.Unknown, other)
 		w.expect(0, pauses(queue.AppOwner("farm")))
 		w.expect(0, declaresInGo(w.join("b", "job"), "bob"))
 		w.expect(queue.Unknown, pauses("bob")) // It has one owner at a time.
@@ -234,6 +262,16 @@ func TestSchedule_requestsMayBeRepeated(t *testing.T) {
 		w.expect(queue.Unknown, onSchedule(queue.RemoveSchedule))
 		w.pass(time.Hour)
 		w.hasTicks(0)
+	})
+}
+
+func TestSchedule_S5EachOfAPoolFollowsItsOwnDeclaration(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		w.declaresSchedules(a, 2, "@hourly")
+		w.hasSchedules(2, "@hourly")
+		w.declaresSchedules(a, 1, "@hourly")
+		w.hasSchedules(1, "@hourly")
 	})
 }
 

@@ -205,3 +205,17 @@ func TestTree_theLastEighthOfTheMemoryIsKeptForSmallTrees(t *testing.T) {
 		w.add()
 	})
 }
+
+func TestTree_countsOnlyTheRunsOnSilentNodesAsUnknown(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.join("a", "job"), w.join("b", "job")
+		root := w.begins(a, w.add()).ID
+		w.begins(a, w.add(under(root)))
+		w.begins(b, w.add(under(root)))
+		w.begins(b, w.add())
+		w.silence(b)
+		if got := w.ask(&queue.Tree{Root: root}).Tree; got.Descendants != 2 || got.Unknown != 1 {
+			w.Errorf("the tree is %+v, want two descendants, one of them unknown", got)
+		}
+	})
+}

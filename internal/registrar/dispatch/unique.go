@@ -55,13 +55,10 @@ func (u *uniques) noteGone(run identity.UUID, now time.Time) {
 	}
 }
 
-// freeUnique removes the ended run from the holders of its text, and wakes its follower.
+// freeUnique removes the ended run from the holders of its text, if it has one, and wakes its follower.
 func (s *queueState) freeUnique(run identity.UUID) {
 	u := &s.uniques
-	key, isUnique := u.keys[run]
-	if !isUnique {
-		return
-	}
+	key := u.keys[run]
 	delete(u.keys, run)
 	if u.runs[key] = slices.DeleteFunc(u.runs[key], func(id identity.UUID) bool { return id == run }); len(u.runs[key]) == 0 {
 		delete(u.runs, key)
@@ -163,9 +160,6 @@ func (s *queueState) wakeFollower(e *store.Entry) bool {
 // done so. That happens if e has followed a run that was canceled while it followed that one, or if a dispatcher of
 // release 0.5.0 has dropped the field Follows.
 func (s *queueState) putBehindHolder(e *store.Entry) bool {
-	if e.Record.Run.Unique == "" {
-		return false
-	}
 	for _, id := range s.uniques.runs[uniqueKeyOf(&e.Record.Run)] {
 		if id != e.ID() && s.assigned.has(id) && s.uniques.followers[id] == nil {
 			s.order.End(e.ID())

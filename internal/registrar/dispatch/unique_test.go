@@ -182,3 +182,15 @@ func TestUnique_Q9KeepsTheCancelInACrowdedQueue(t *testing.T) {
 		w.follows(w.add(unique), old)
 	})
 }
+
+func TestUnique_Q17StoresACancelOnlyForAUniqueRunThatANodeHas(t *testing.T) {
+	inWorld(t, func(w *world) {
+		plain := w.begins(w.join("a", "job"), w.add()).ID
+		waiting := w.add(unique)
+		before := len(w.entries)
+		w.round(cancels(plain), cancels(waiting))
+		if got := len(w.entries) - before; got != 0 {
+			w.Errorf("the cancels add %d entries to the store", got)
+		}
+	})
+}

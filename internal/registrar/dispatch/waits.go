@@ -128,9 +128,6 @@ func (wt *waitTable) add(e *store.Entry) {
 
 // remove stops tracking the dependency of the run e, if it has an unfinished one.
 func (wt *waitTable) remove(e *store.Entry) {
-	if !hasOpenDependency(e) {
-		return
-	}
 	wt.removeRun(targetOf(&e.Record.Run, e.Waiting), e.ID())
 }
 

@@ -1,0 +1,21 @@
+package dispatch
+
+import (
+	"testing"
+
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestState_forgetsAHeldRunWhoseEntryIsNoRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		damaged := w.add()
+		w.add()
+		w.backup()()
+		w.entries[damaged] = &store.Entry{Claim: &journal.Claim{Attempt: damaged}}
+		w.pass(maintainEvery)
+		if got := w.status().Total().Held; got != 1 {
+			w.Errorf("%d runs are on hold, want 1", got)
+		}
+	})
+}
