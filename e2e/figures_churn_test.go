@@ -65,7 +65,7 @@ func inParallel(t *testing.T, n int, do func(ctx context.Context, name string) e
 	for range 32 {
 		wg.Go(func() {
 			for i := next.Add(1); i <= int64(n) && !t.Failed(); i = next.Add(1) {
-				ctx, stop := context.WithTimeout(t.Context(), stepTimeout)
+				ctx, stop := context.WithTimeout(t.Context(), testTimeout)
 				if err := do(ctx, fmt.Sprint("visitor-", i)); err != nil {
 					t.Error(err)
 				}

@@ -31,7 +31,7 @@ import (
 // testTimeout bounds the waits for what must happen. It says nothing about speed.
 const testTimeout = testkit.Timeout
 
-// stepTimeout is for what a test may really wait out, such as a join that fails, and for the deadlines of trials.
+// stepTimeout is only for the long trials: for their deadlines, and for what they really wait out, such as a join that fails.
 const stepTimeout = 30 * time.Second
 
 // These say how many tests run side by side. Most of them wait most of the time, but a long trial has many processes.
@@ -195,8 +195,12 @@ func start(t *testing.T, env []string, name string, args ...string) *program {
 func launch(t *testing.T, env []string, cmd *exec.Cmd) *program {
 	t.Helper()
 	p := &program{t: t, cmd: cmd, done: make(chan struct{}), eof: make(chan struct{}), more: make(chan struct{})}
-	// On a busy machine, a node may need more than the usual 5 seconds to join.
-	p.cmd.Env = slices.Concat(os.Environ(), []string{"TANDEM_JOIN_TIMEOUT=" + stepTimeout.String()}, env)
+	// On a busy machine, a node may need more than the usual 5 seconds to join. The long trials wait for joins that fail.
+	join := testTimeout
+	if os.Getenv("TANDEM_TEST_LONG") != "" {
+		join = stepTimeout
+	}
+	p.cmd.Env = slices.Concat(os.Environ(), []string{"TANDEM_JOIN_TIMEOUT=" + join.String()}, env)
 	out, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

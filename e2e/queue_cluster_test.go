@@ -163,7 +163,7 @@ func (c *queueCluster) startCommand(from string, args ...string) *program {
 
 // env returns the variables of a command. No command knows the results of an earlier one.
 func (c *queueCluster) env() []string {
-	return []string{"TANDEM_CLUSTER=" + c.join, "TANDEM_JOIN_TIMEOUT=" + stepTimeout.String(), "XDG_STATE_HOME=" + c.TempDir(), patientLinks}
+	return []string{"TANDEM_CLUSTER=" + c.join, "TANDEM_JOIN_TIMEOUT=" + testTimeout.String(), "XDG_STATE_HOME=" + c.TempDir(), patientLinks}
 }
 
 // node is try for a command that must succeed. It returns its output.

@@ -121,7 +121,7 @@ func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 // ask sends a request to the gateway, with headers like "Name: value". It must succeed.
 func (o *runCluster) ask(who, method, path string, headers ...string) *http.Response {
 	o.Helper()
-	ctx, stop := context.WithTimeout(context.Background(), 2*stepTimeout)
+	ctx, stop := context.WithTimeout(context.Background(), testTimeout)
 	o.Cleanup(stop)
 	r, err := http.NewRequestWithContext(ctx, method, o.url+path, nil)
 	o.check(err)

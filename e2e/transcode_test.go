@@ -62,7 +62,7 @@ func halfLeave(t *testing.T, clients int) {
 			}
 			ctx, leave := context.WithCancel(context.Background())
 			defer leave()
-			patience := 4 * stepTimeout // It leaves while a worker is at it.
+			patience := testTimeout // It leaves while a worker is at it.
 			if i%4 == 3 {
 				patience = time.Duration(i) * 5 * time.Second / time.Duration(clients) // Or while it waits for one.
 			}
@@ -161,7 +161,7 @@ func awaitWork(ctx context.Context, parts *partList, file string, while time.Dur
 // transcode has a file transcoded, and compares the result with its source. It may
 // only fail because ctx is done.
 func (l *local) transcode(ctx context.Context, t *testing.T, files string, i int, source []byte) {
-	limited, cancel := context.WithTimeout(ctx, 4*stepTimeout)
+	limited, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
 	resp, err := postPromptly(limited, t, l.gateway+"/v1/actors/transcoder/transcode", fmt.Sprintf(`{"file": %q}`, name(i)))
 	if err != nil {
