@@ -154,8 +154,11 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 // uuid after its prefix.
 func inboxOwner(reply string) (node identity.UUID) {
 	rest, isInbox := strings.CutPrefix(reply, transport.InboxPrefix)
+	if !isInbox {
+		return identity.UUID{}
+	}
 	text, _, _ := strings.Cut(rest, ".")
-	if !isInbox || node.UnmarshalText([]byte(text)) != nil {
+	if err := node.UnmarshalText([]byte(text)); err != nil {
 		return identity.UUID{}
 	}
 	return node

@@ -191,6 +191,17 @@ func TestGuard_M1_narrowsOnlyWhatNodesAskTheHistory(t *testing.T) {
 	})
 }
 
+// Nodes ask for runs while a registrar that has just started does not serve its history yet.
+func TestGuard_M1_tellsAMachineOfItsRunButNotWhyItWaits(t *testing.T) {
+	atGate(t, func(g *gate) {
+		id := identity.New().String()
+		handled, answer := g.ask("runs", machineInbox, queue.Marshal(journal.RunQuery{ID: id, Waits: true}))
+		if !bytes.Equal(handled, queue.Marshal(journal.RunQuery{ID: id})) || answer != nil {
+			g.t.Errorf("the handler gets %x, and the answer is %q", handled, answer)
+		}
+	})
+}
+
 func TestGuard_limitsTheQuestionsThatWait(t *testing.T) {
 	atGate(t, func(g *gate) {
 		subject := queue.Subject("default")
@@ -318,4 +329,15 @@ func TestGuard_M8_opensOnlyTheSchedulesOfTheDefaultOwner(t *testing.T) {
 		g.want("closed", "queue", machineInbox, queue.Marshal(request050{Schedule: list("go")}))
 		g.want("closed", "queue", machineInbox, queue.Marshal(request050{Schedule: put("go", "go/ann")}))
 	})
+}
+
+// Other handlers drop the key of the schedules, and would answer the rest with the rights of the default owner.
+func TestGuard_M8_takesOnlyTheQueueForAskedAboutSchedules(t *testing.T) {
+	t.Parallel()
+	question := queue.Marshal(request050{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules}})
+	for topic := range rules() {
+		if got := isAboutSchedules(topic, question); got != (topic == "queue") {
+			t.Errorf("a question to %s is about schedules: %v", topic, got)
+		}
+	}
 }
