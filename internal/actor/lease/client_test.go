@@ -304,5 +304,35 @@ func TestRelease_ofAnEarlierTermLeavesTheNextOneAlone(t *testing.T) {
 		if !second.IsValid() {
 			w.t.Error("the second term is over")
 		}
+		if _, err := w.client("b").Try(w.t.Context(), "x", nil); !errors.Is(err, fault.ErrBusy) {
+			w.t.Errorf("the claim of another node ends with %v", err)
+		}
+	})
+}
+
+// A listeningBus counts its open subscriptions.
+type listeningBus struct {
+	transport.Bus
+	open atomic.Int32
+}
+
+func (b *listeningBus) Subscribe(subject, queue string, handle func(subject, reply string, data []byte)) (func(), error) {
+	b.open.Add(1)
+	stop, err := b.Bus.Subscribe(subject, queue, handle)
+	return func() { b.open.Add(-1); stop() }, err
+}
+
+func TestClient_listensOnceForAllNamesUntilItCloses(t *testing.T) {
+	t.Parallel()
+	inWorld(t, 1, func(w *world, _ []*lease.Server) {
+		bus := &listeningBus{Bus: w.bus()}
+		c := lease.NewClient(lease.ClientConfig{Bus: bus, Realm: "r", Node: identity.NodeID{Name: "a", UUID: identity.New()}})
+		w.take(c, "x")
+		w.take(c, "y")
+		before := bus.open.Load()
+		c.Close(w.t.Context())
+		if after := bus.open.Load(); before != 1 || after != 0 {
+			w.t.Errorf("it has %d subscriptions, and %d after Close", before, after)
+		}
 	})
 }

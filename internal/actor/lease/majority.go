@@ -56,12 +56,8 @@ func (p *peer) accepts(q *peer) bool {
 
 // regroup notes what the answer a says about the group of p.
 func (h *holder) regroup(p *peer, a *answer) {
-	size := cmp.Or(a.Size, a.Voters)
-	if p.voters == a.Voters && p.size == size && slices.Equal(p.members, a.Members) {
-		return
-	}
-	h.extendAll()
+	h.extendAll() // First, because a change of the group must not shorten a lease (rule 14).
 	p.voters = a.Voters
-	p.size = size
+	p.size = cmp.Or(a.Size, a.Voters)
 	p.members = a.Members
 }

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
@@ -315,6 +318,16 @@ func TestRule27_aCopyHearsAnotherVoter(t *testing.T) {
 			f.Errorf("it still waits, or its problem is %v", a.Check())
 		}
 	})
+}
+
+// Each copy gets all requests of all nodes. The test is not parallel, because it counts allocations.
+func TestShared_onlyTheHostDecodesRequests(t *testing.T) {
+	r := request{Claims: slices.Repeat([]claim{{Name: "name"}}, 100)}
+	data := must.Get(cbor.Marshal(r))
+	s := &Shared{missed: make(map[string]missed)}
+	if n := testing.AllocsPerRun(10, func() { s.receive("subject", "", data) }); int(n) >= len(r.Claims) {
+		t.Errorf("a request with %d claims costs another copy %v allocations", len(r.Claims), n)
+	}
 }
 
 func TestNews_asksAtOnceWhileTheVoterIsSilent(t *testing.T) {
