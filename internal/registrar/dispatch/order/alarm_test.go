@@ -37,4 +37,7 @@ func TestAlarms_leaveNothingBehindWhenTheyAreMoved(t *testing.T) {
 	if due := a.TakeDue(time.Unix(1, 0), 10); len(due) != 1 || a.Size() != 0 {
 		t.Errorf("%v are due and %d bytes are left, want one run and nothing", due, a.Size())
 	}
+	if at, ok := a.Next(); ok {
+		t.Errorf("an alarm is left at %v", at)
+	}
 }

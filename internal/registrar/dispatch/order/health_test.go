@@ -148,3 +148,60 @@ func TestHealth_O5NamesANodeWhoseRunsSucceedElsewhere(t *testing.T) {
 		t.Error("the only node is slowed down")
 	}
 }
+
+// afterFailures returns a Health in which b has served ann well, and n of her runs have then failed on a, at second 1.
+func afterFailures(n int, o Outcome) *Health {
+	h := new(Health)
+	endRuns(h, 0, annsSubqueue, 1, 50, Outcome{})
+	o.HasFailed = true
+	endRuns(h, 1, annsSubqueue, 0, n, o)
+	return h
+}
+
+func TestHealth_O5SuspectsANodeOnlyAfterSeveralRunsHaveFailed(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		health *Health
+		want   bool
+	}{
+		"no run":                   {afterFailures(0, Outcome{}), false},
+		"too few runs":             {afterFailures(minFailures-1, Outcome{}), false},
+		"enough runs":              {afterFailures(minFailures, Outcome{}), true},
+		"the attempts of only one": {afterFailures(minFailures, Outcome{FailedOn: healthNodes[0]}), false},
+	} {
+		if got := c.health.IsSuspect(annsSubqueue, healthNodes[0]); got != c.want {
+			t.Errorf("after the failure of %s, the node is suspect: %v", name, got)
+		}
+	}
+}
+
+func TestHealth_O5OnlyALongRunSinceTheFailuresClearsANode(t *testing.T) {
+	t.Parallel()
+	later := healthStart.Add(2 * time.Second)
+	for name, c := range map[string]struct {
+		began     time.Time
+		age       time.Duration
+		isSuspect bool
+	}{
+		"an earlier run": {healthStart, time.Hour, true},
+		"a short run":    {later, minWork - 1, true},
+		"a long run":     {later, minWork, false},
+	} {
+		h := afterFailures(minFailures, Outcome{})
+		h.Works(c.began.Add(c.age), annsSubqueue, healthNodes[0], c.began)
+		if got := h.IsSuspect(annsSubqueue, healthNodes[0]); got != c.isSuspect {
+			t.Errorf("with %s, the node is suspect: %v", name, got)
+		}
+	}
+}
+
+func TestHealth_O5CountsATrialOnlyIfTheNodeWantsARun(t *testing.T) {
+	t.Parallel()
+	h := afterFailures(minFailures, Outcome{})
+	for wanted, want := range []int{0, 1} {
+		n, _ := h.Allow(healthStart.Add(time.Minute), annsSubqueue, healthNodes[0], wanted)
+		if trials := h.Trials(annsSubqueue, healthNodes[0]); n != want || trials != want {
+			t.Errorf("a node that wants %d runs gets %d, and has had %d trials", wanted, n, trials)
+		}
+	}
+}

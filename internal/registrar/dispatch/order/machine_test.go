@@ -186,3 +186,97 @@ func TestMachine_O1_O2_O3_O4_agreesWithAModel(t *testing.T) {
 		}
 	}
 }
+
+// The kind and the endpoints of most runs in the tests with annsSubqueue.
+var (
+	annsKind      = Kind{Actor: "job", Endpoint: "run", By: "ann"}
+	annsEndpoints = []string{"run"}
+)
+
+// annsRun returns the run number n, which is also its order, after the changes.
+func annsRun(n int, changes ...func(*Run)) *Run {
+	r := &Run{ID: id(n), Order: int64(n), Kind: annsKind}
+	for _, change := range changes {
+		change(r)
+	}
+	return r
+}
+
+func grouped(r *Run) { r.Group = "g" }
+func onHold(r *Run)  { r.IsOnHold = true }
+
+func inBatch(n int) func(*Run) { return func(r *Run) { r.Batch = id(n) } }
+
+// holding returns a machine that has loaded runs.
+func holding(runs ...*Run) *Machine {
+	m := New()
+	for _, r := range runs {
+		m.Add(r)
+	}
+	m.Loaded()
+	return m
+}
+
+func wantIDs(t *testing.T, what string, got []identity.UUID, numbers ...int) {
+	t.Helper()
+	slices.SortFunc(got, compare)
+	if !slices.EqualFunc(got, numbers, func(got identity.UUID, n int) bool { return got == id(n) }) {
+		t.Errorf("%s are %v, want the runs %v", what, got, numbers)
+	}
+}
+
+func (m *Machine) listAll() []identity.UUID { return m.List(func(*Kind) bool { return true }) }
+
+func TestMachine_O1_offersNoRunBeforeItHasLoadedAll(t *testing.T) {
+	t.Parallel()
+	m := New()
+	m.Add(annsRun(2))
+	m.Add(annsRun(1))
+	wantIDs(t, "the next runs during the load", m.Next(annsSubqueue, annsEndpoints, 1))
+	m.Loaded()
+	wantIDs(t, "the next runs", m.Next(annsSubqueue, annsEndpoints, 1), 1)
+}
+
+func TestTakeRun_looksAtEachEndpointOfTheNode(t *testing.T) {
+	t.Parallel()
+	m := holding(annsRun(1), annsRun(2))
+	if m.TakeRun(annsSubqueue, []string{"idle"}, id(1)) || !m.TakeRun(annsSubqueue, []string{"idle", "run"}, id(2)) {
+		t.Error("a node gets a run of another endpoint, or none of its own")
+	}
+	wantIDs(t, "the waiting runs", m.listAll(), 1)
+}
+
+func TestMachine_removesOnlyTheRunsThatAreMeant(t *testing.T) {
+	t.Parallel()
+	m := holding(
+		annsRun(1), annsRun(2, inBatch(1)), annsRun(3, onHold), annsRun(4, onHold),
+		annsRun(5, func(r *Run) { r.IsNotDue = true }), annsRun(6, func(r *Run) { r.WasOnHold = true }),
+	)
+	if m.RemoveHeld(id(1)) || !m.RemoveHeld(id(3)) {
+		t.Error("RemoveHeld takes a run that is not on hold, or leaves one that is")
+	}
+	wantIDs(t, "the runs of the batch", m.Extract(func(k *Kind) bool { return k.Batch == id(1) }), 2)
+	wantIDs(t, "the runs that have waited too long for a worker", m.ExtractOlder(id(9)), 1)
+	wantIDs(t, "the waiting runs", m.listAll(), 4, 5, 6)
+}
+
+// A million runs may wait.
+func TestRemoveAll_visitsNoRunWithoutIDs(t *testing.T) {
+	t.Parallel()
+	m := holding()
+	m.lanes[annsKind] = nil // A visit would panic.
+	m.RemoveAll(nil)
+}
+
+// A lane may have a million runs, and both the oldest and the newest often leave.
+func TestRemove_movesNoOtherRunAtEitherEndOfALane(t *testing.T) {
+	t.Parallel()
+	m := holding(annsRun(1), annsRun(2), annsRun(3), annsRun(4))
+	l := m.lanes[annsKind]
+	second := &l.ready[1]
+	m.Remove(annsRun(4))
+	m.Remove(annsRun(1))
+	if &l.ready[0] != second {
+		t.Error("the other runs were moved")
+	}
+}
