@@ -154,3 +154,40 @@ func TestParty_givesNothingToATaskThatHasEnded(t *testing.T) {
 		t.Errorf("the next task got %+v, want the value and a mark", got)
 	}
 }
+
+// A talker always has a record to send. It ends its task when it is asked for the second time.
+type talker struct {
+	party
+	asked int
+	stop  func()
+}
+
+func (p *talker) outgoing(_ context.Context, into []record) []record {
+	p.asked++
+	if p.asked > 1 {
+		p.stop()
+	}
+	return append(into, record{kind: mark})
+}
+
+// A feed would count what it gives as sent, even its last record.
+func TestSend_takesNoMoreRecordsAfterAFailedWrite(t *testing.T) {
+	inWorld(t, func(w world) {
+		a := w.node("a")
+		a.publish("1")
+		h := a.hub()
+		m, stream := &h.publishers[news].member, new(byteStream)
+		w.must(m.open(w.Context(), m.id, announce, identity.New(), func(_ context.Context, task *driver.Parent) error {
+			stream.side = &task.Side // It ends with this block.
+			return nil
+		}))
+		ctx, stop := context.WithCancel(w.Context())
+		defer stop()
+		stream.ctx = ctx
+		p := &talker{stop: stop}
+		h.send(stream, p)
+		if p.asked != 1 {
+			w.Errorf("it has asked for records %d times", p.asked)
+		}
+	})
+}

@@ -21,6 +21,34 @@ func TestHub_eachSubscriptionGetsEachValueOnce(t *testing.T) {
 	})
 }
 
+// An interruptingContext calls meanwhile when a context is derived from it.
+type interruptingContext struct {
+	context.Context //nolint:containedctx // It is a context.
+	meanwhile       func()
+}
+
+func (c interruptingContext) Done() <-chan struct{} {
+	c.meanwhile()
+	return c.Context.Done()
+}
+
+// Other nodes reach only one hub, so the values of a second would be lost.
+func TestOf_givesOneHubToFirstCallsThatOverlap(t *testing.T) {
+	inWorld(t, func(w world) {
+		a := w.node("a")
+		pass(0)
+		var faster *Hub
+		closing := a.Closing
+		a.Closing = interruptingContext{closing, func() {
+			a.Closing = closing
+			faster = a.hub()
+		}}
+		if slower := a.hub(); slower != faster {
+			w.Error("the node has two hubs")
+		}
+	})
+}
+
 func TestHub_lostLinkNeitherLosesNorRepeats(t *testing.T) {
 	inWorld(t, func(w world) {
 		a, b := w.node("a"), w.node("b")
