@@ -128,3 +128,49 @@ func TestProgress_V6_prefersTheRunsOfSilentNodes(t *testing.T) {
 		t.Errorf("Worked = %v, want only a minute for %v", got, run)
 	}
 }
+
+func TestSilentFor_countsOnlyForANodeThatIsSilent(t *testing.T) {
+	t.Parallel()
+	m := watching(Run{})
+	m.SetSilent([]identity.UUID{node})
+	m.pass(time.Minute)
+	if d, isSilent := m.SilentFor(node); d != time.Minute || !isSilent {
+		t.Errorf("SilentFor = %v, %v, want a minute", d, isSilent)
+	}
+	m.SetSilent(nil)
+	if d, isSilent := m.SilentFor(node); d != 0 || isSilent {
+		t.Errorf("SilentFor = %v, %v for a node that answers again", d, isSilent)
+	}
+}
+
+func TestLeft_hasNoCauseForARunThatHasEnded(t *testing.T) {
+	t.Parallel()
+	m := watching(Run{LostAfter: time.Second})
+	m.Forget(run)
+	if left, cause := m.Left(run); left != 0 || cause != 0 {
+		t.Errorf("Left = %v, %v", left, cause)
+	}
+}
+
+func TestDue_letsItsLoopEndEarly(t *testing.T) {
+	t.Parallel()
+	m := watching(Run{LostAfter: time.Second})
+	m.Watch(Run{ID: identity.UUID{3}, Node: node, LostAfter: time.Second})
+	m.pass(time.Minute)
+	if !m.isDue() { // It leaves the loop at the first run.
+		t.Error("neither run is due")
+	}
+}
+
+func TestLease_V7_isOverdueUntilItsRenewal(t *testing.T) {
+	t.Parallel()
+	m := watching(Run{LostAfter: time.Hour})
+	m.pass(overdueAfter)
+	if !m.HasOverdue() {
+		t.Error("a lease without a renewal is not overdue, so the next term would count anew")
+	}
+	m.Renew(node, run)
+	if m.HasOverdue() {
+		t.Error("a renewed lease is overdue")
+	}
+}
