@@ -97,6 +97,9 @@ func (h *holder) reach(now time.Duration) (uint64, bool) {
 // number gives the new terms their fencing number, as soon as a majority answers. It is the lowest that satisfies all
 // voters, except for those that ask for more than a majority would grant (rule 9).
 func (h *holder) number(now time.Duration) {
+	if len(h.unnumbered) == 0 {
+		return
+	}
 	reach, ok := h.reach(now)
 	if !ok {
 		return

@@ -56,8 +56,12 @@ func (p *peer) accepts(q *peer) bool {
 
 // regroup notes what the answer a says about the group of p.
 func (h *holder) regroup(p *peer, a *answer) {
-	h.extendAll() // First, because a change of the group must not shorten a lease (rule 14).
+	size := cmp.Or(a.Size, a.Voters)
+	if p.voters == a.Voters && p.size == size && slices.Equal(p.members, a.Members) {
+		return
+	}
+	h.extendAll()
 	p.voters = a.Voters
-	p.size = cmp.Or(a.Size, a.Voters)
+	p.size = size
 	p.members = a.Members
 }

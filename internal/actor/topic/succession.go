@@ -21,6 +21,9 @@ type holder struct {
 // isInOrder reports whether a value of k from that author may be delivered. It may not after one of a successor. Before
 // the first value of a successor, isInOrder waits for those of the earlier term, and releases the mutex meanwhile.
 func (s *source) isInOrder(ctx context.Context, k *inbox, by author) bool {
+	if by.fence == 0 {
+		return true
+	}
 	last := k.holders[by.nameHash]
 	if earlier := s.reader.sources[last.publisher]; by.fence > last.fence && earlier != nil && earlier != s {
 		if !s.awaitEarlier(ctx, earlier) && !earlier.isDoubted {
@@ -28,7 +31,7 @@ func (s *source) isInOrder(ctx context.Context, k *inbox, by author) bool {
 		}
 		last = k.holders[by.nameHash]
 	}
-	if by.fence == last.fence { // Both are zero for a value without an author.
+	if by.fence == last.fence {
 		return true
 	}
 	// Fencing numbers may go back when a wrong clock is corrected, so a higher one does not count forever.

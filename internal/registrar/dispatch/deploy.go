@@ -44,6 +44,9 @@ func withoutHash(c queue.Code) queue.Code {
 
 // isMismatched reports whether the code c is among mismatched, which is that field of [order.Needs].
 func isMismatched(mismatched string, c queue.Code) bool {
+	if mismatched == "" {
+		return false
+	}
 	return strings.Contains(mismatched, codeKey(queue.Code{Hash: c.Hash})) || strings.Contains(mismatched, codeKey(c))
 }
 

@@ -96,6 +96,9 @@ func (ot *offerTable) announce(isMaintenanceDue bool) {
 		ready := ot.noteReady(subqueue)
 		told, actors := ot.told[subqueue], ot.pools.actorsOf(subqueue.Actor)
 		actors = slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return told[a.UUID] })
+		if len(actors) == 0 {
+			continue
+		}
 		maxTold := math.MaxInt
 		// Tell one actor per ready run, but at least firstOffers. The offer for the zero actor counts all ready runs.
 		// Actors that were told earlier count toward the limit, because they find the new runs when they ask.

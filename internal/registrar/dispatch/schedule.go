@@ -248,6 +248,9 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 		st.followDeclarations()
 	}
 	st.checkClock()
+	if at, _ := st.nextWake(); !st.round.hasCome(at) {
+		return nil
+	}
 	st.savePauses()
 	return st.tickDue(ctx)
 }

@@ -186,8 +186,12 @@ func (s *queueState) adopt(e *store.Entry) {
 	}
 }
 
-// adoptNote passes a note, a stored piece of the queue's state other than a run, to the table that owns its kind.
+// adoptNote passes a note, a stored piece of the queue's state other than a run, to the table that owns its kind. A
+// released note is a deleted one.
 func (s *queueState) adoptNote(e *store.Entry) {
+	if e.Released {
+		return
+	}
 	switch n := e.Note; n.Kind {
 	case store.NotePart:
 		s.parts.adopt(n)

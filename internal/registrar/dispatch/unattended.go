@@ -137,9 +137,13 @@ func (rt *readerTable) takeUnattended() (ids []identity.UUID) {
 // cancelUnattended cancels the waiting runs that had no attached client for too long. That may take several commits, so
 // it spares a run that starts, or whose client comes back, in the meantime.
 func (s *queueState) cancelUnattended() {
+	ids := s.readers.takeUnattended()
+	if len(ids) == 0 {
+		return
+	}
 	// This registrar is named as the canceller.
 	c := &queue.Cancel{By: identity.ActorID{Name: s.cfg.Name, UUID: identity.New()}}
-	s.bulk.start(&bulkChange{ids: s.readers.takeUnattended(), apply: func(e *store.Entry) bool {
+	s.bulk.start(&bulkChange{ids: ids, apply: func(e *store.Entry) bool {
 		if isQueued(e) && !s.readers.hasTimeLeft(e.ID()) {
 			c.Reason = fmt.Sprintf("nobody was attached for %v", e.Waiting.Unattended)
 			s.end(e, canceledBy(c))

@@ -55,10 +55,13 @@ func (u *uniques) noteGone(run identity.UUID, now time.Time) {
 	}
 }
 
-// freeUnique removes the ended run from the holders of its text, if it has one, and wakes its follower.
+// freeUnique removes the ended run from the holders of its text, and wakes its follower.
 func (s *queueState) freeUnique(run identity.UUID) {
 	u := &s.uniques
-	key := u.keys[run]
+	key, isUnique := u.keys[run]
+	if !isUnique {
+		return
+	}
 	delete(u.keys, run)
 	if u.runs[key] = slices.DeleteFunc(u.runs[key], func(id identity.UUID) bool { return id == run }); len(u.runs[key]) == 0 {
 		delete(u.runs, key)

@@ -167,6 +167,9 @@ func (wt *waitTable) readLists(ctx context.Context, calls []*call) error {
 // readUnread reads some of the lists for which stored runs wait. The others are due, so further rounds follow at once.
 // If a call needs the lists of its owner, all of those are read now.
 func (wt *waitTable) readUnread(ctx context.Context, calls []*call) error {
+	if len(wt.lists.unread) == 0 {
+		return nil
+	}
 	isNeeded := make(map[string]bool) // By owner.
 	for _, c := range calls {
 		if owner, ok := wt.needsLists(c.request); ok {
