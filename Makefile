@@ -1,4 +1,4 @@
-# go test -vet=off ./... is all a newcomer needs; make adds what CI runs.
+# The README's go test is all a newcomer needs; make adds what CI runs.
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/base/release/release.go)
 PLATFORMS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
