@@ -1,10 +1,14 @@
 package manager
 
 import (
+	"context"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -30,4 +34,35 @@ func TestAssigned_failsIfItsArgumentCanNeverFit(t *testing.T) {
 			w.Errorf("the end is %+v, want a final one that names the limit", end)
 		}
 	})
+}
+
+// This dispatcher answers the report of a missing endpoint with a run.
+func TestAssigned_isNeitherBegunNorRenewedUnlessTheNodeHasAskedForIt(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.queueSpec(leased)
+		queue.ClientOf(w.far.Journal()).Bus = leasingDispatcher{d}
+		w.offerRuns("alice", 1, "none")
+		d.heard()
+		w.notify(queue.Notice{Unbegun: d.unbegun()})
+		if returned, _ := d.heard(); !d.isAssigned || !slices.Equal(returned, d.neverGot()) {
+			w.Errorf("the run is assigned: %t; the node returns %v", d.isAssigned, returned)
+		}
+		if all := w.manager.Runs(); len(all) > 0 || d.renewals > 0 {
+			w.Errorf("the node has %+v, and has renewed %d leases", all, d.renewals)
+		}
+	}, WithVirtualTime())
+}
+
+// A leasingDispatcher gives each run a lease, whatever the node has promised.
+type leasingDispatcher struct{ *dispatcher }
+
+func (d leasingDispatcher) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	answer, err := d.dispatcher.Request(ctx, subject, data)
+	var a queue.Answer
+	err = errors.Join(err, queue.Unmarshal(answer, &a))
+	for i := range a.Assigned {
+		a.Assigned[i].Run.LostAfter = leased.LostAfter
+	}
+	return queue.Marshal(a), err
 }

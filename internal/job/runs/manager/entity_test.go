@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -88,4 +89,52 @@ func TestEntity_isNotBlamedForTheCancelOfItsRun(t *testing.T) {
 			w.Errorf("the node ends %+v, and warns %d times", ended, warnings.Load())
 		}
 	}, warnings.install)
+}
+
+// The node remembers where the entity ran, but only a live one can say that its endpoint takes input.
+func TestEntity_thatHasEndedStartsAgainAndGetsTheInputOfItsNextRun(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		started := make(chan *cluster.Nursery, 2)
+		d, offer := w.offerReminder(func(_ context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
+			started <- own
+			return []cluster.Endpoint{task("nap", func(ctx context.Context, c *counter, n int) (int, error) {
+				for range c.All(ctx) { // It ends with its input.
+				}
+				return n, nil
+			})}, nil
+		})
+		for i := range 2 {
+			time.Sleep(2 * time.Second)
+			isTaken, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{End: true}})
+			w.must(err)
+			if _, ended := d.heard(); !isTaken || len(ended) != i+1 {
+				w.Fatalf("run %d takes its input: %t; the ends are %+v", i, isTaken, ended)
+			}
+			(<-started).Cancel(nil)
+			time.Sleep(time.Second)
+			if i == 0 {
+				d.change(func() { d.run.ID, d.isAssigned = identity.New(), false })
+				offer()
+			}
+		}
+	})
+}
+
+// The report of a begin may come after the refusal of the call, while the run looks for the successor of its entity.
+func TestEntity_runStaysQueuedAfterALateReportOfItsBegin(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d, _ := w.offerReminder(neverStarts)
+		time.Sleep(2 * time.Second)
+		r, err := w.manager.find(d.run.ID)
+		w.must(err)
+		f := &follower{m: w.manager, r: r, spec: new(job.Spec)}
+		f.stop()
+		f.Begun()
+		time.Sleep(2 * refusalTimeout)
+		if run := w.manager.snapshot(r); run.State != journal.RunQueued {
+			w.Errorf("the run is %s", run.Verdict())
+		}
+	})
 }

@@ -2,13 +2,16 @@ package manager
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -71,4 +74,18 @@ func TestLease_boundsTheWaitForTheSilentNodeOfAGoActor(t *testing.T) {
 			w.Errorf("after the lease, the ends are %+v", ended)
 		}
 	}, WithVirtualTime())
+}
+
+// The time in which a function may refuse its argument counts from the begin that its node reports.
+func TestStart_isRefusedByAFunctionBehindASlowLink(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		other := w.cluster.Node("other")
+		w.spawn(other, endpoints...)
+		w.cluster.Fault(w.far, other, simcluster.Fault{Delay: 2 * refusalTimeout})
+		request := runs.StartRequest{ID: identity.New(), Actor: w.actor.ID(), Spec: job.Spec{Endpoint: "sleep", Arg: []byte(`"one"`)}}
+		if run, err := runs.StartRun.Call(w.as("alice"), w.service(), request); !errors.As(err, new(*cluster.BadMessage)) {
+			w.Errorf("the start returns %q, %v; want a refusal", run.Verdict(), err)
+		}
+	})
 }

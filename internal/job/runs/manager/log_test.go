@@ -201,3 +201,32 @@ func TestLog_isNotKeptForARunThatReturnsToTheQueue(t *testing.T) {
 		}
 	}, WithLogs(openLogs(t)))
 }
+
+// It is not parallel, because it counts allocations.
+func TestLog_copiesNothingOnANodeWithoutADirectory(t *testing.T) {
+	var files logFiles
+	r, data := new(run), make([]byte, blockSize)
+	for name, write := range map[string]func(){
+		"a frame":  func() { files.writeFrame(r, runs.Value, data, false) },
+		"a result": func() { files.writeEnd(r, runs.End{}, data) },
+	} {
+		if n := testing.AllocsPerRun(100, write); n > 0 {
+			t.Errorf("%s takes %v allocations", name, n)
+		}
+	}
+}
+
+func TestLog_isNotLoadedForFramesThatMemoryHas(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		run, _ := w.startPages(2, 10)
+		r, err := w.manager.find(run.ID)
+		w.must(err)
+		at := w.manager.newCursor(r, runs.View{})
+		next, _ := w.manager.nextUpdate(r, &at)
+		w.manager.logs.findMissing(run.ID, &next, &at)
+		if len(at.pieces) > 0 {
+			w.Errorf("the reader has loaded %+v", at.pieces)
+		}
+	}, WithLogs(openLogs(t)))
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -49,5 +50,23 @@ func TestMismatch_returnsLargeRequestsInMessagesThatFit(t *testing.T) {
 				w.Errorf("a request has %d bytes, and the bus allows %d", n, d.MaxPayload())
 			}
 		}
+	})
+}
+
+// A client that misses a run on its node looks for it in the queue next.
+func TestCancel_missesAReturnedRunOnlyOnceTheQueueHasIt(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offer("full", time.Second)
+		time.Sleep(1500 * time.Millisecond) // The assignment is on its way.
+		d.change(func() { d.isAway = true })
+		time.Sleep(2 * time.Second)
+		time.AfterFunc(time.Second, func() { d.change(func() { d.isAway = false }) })
+		_, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: d.run.ID})
+		d.change(func() {
+			if err == nil || len(d.returned) != 1 {
+				w.Errorf("the cancel returns %v when the queue has got %v back", err, d.returned)
+			}
+		})
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/worker"
 )
 
 // summary describes o by its state, its canceller and all that decides about a retry.
@@ -74,10 +75,42 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 	failed, done := attempt.Facts{HasFailed: true}, attempt.Facts{IsDone: true}
 	later := attempt.Facts{RetryIn: time.Minute}
 	mismatch := sent(own, attempt.Facts{IsMismatch: true, NoRetry: true})
+	closedBy := func(by identity.ActorID) answer {
+		return sent(own, attempt.Facts{Stop: &cluster.Canceled{Canceller: by}, IsClosing: true})
+	}
+	busyHandler := func(f attempt.Facts) answer { return answer{Facts: f, err: busy, looksRefused: true} }
 	for name, c := range map[string]struct {
 		facts
 		want string
 	}{
+		"result":                  {facts{answer: answer{hasResult: true}}, "ok"},
+		"status 0":                {facts{answer: answer{end: runs.End{Exit: new(job.Exit)}}}, "ok"},
+		"status after a cancel":   {facts{answer: answer{end: runs.End{Exit: &job.Exit{Status: 143}}, err: byOmar}}, "canceled omar"},
+		"error with a retry left": {facts{answer: sent(own, failed), mayRetry: true}, "error"},
+		"bad request":             {facts{answer: sent(&cluster.RemoteError{Source: run.Actor, Type: worker.CodeBadRequest}, failed)}, "error, final"},
+		"forbidden request":       {facts{answer: refused(&cluster.RemoteError{Source: run.Actor, Type: job.TypeNotAllowed})}, "error, final"},
+
+		"bad argument of the handler's call": {facts{answer: sent(argument, failed)}, "error"},
+		"deadline of the handler's call":     {facts{answer: answer{err: context.DeadlineExceeded}}, "error"},
+		"refusal of the handler's call":      {facts{answer: busyHandler(failed)}, "error"},
+		"the same as a final error":          {facts{answer: busyHandler(attempt.Facts{NoRetry: true})}, "error, final"},
+		"the same after a cancel":            {facts{answer: busyHandler(attempt.Facts{Stop: byOmar})}, "canceled omar"},
+		"the same after the timeout":         {facts{answer: busyHandler(attempt.Facts{IsLate: true})}, "deadline"},
+
+		"wish before the timeout":       {facts{answer: sent(own, attempt.Facts{HasFailed: true, IsLate: true, RetryIn: time.Minute})}, "error, again in 1m0s"},
+		"wish after a cancel":           {facts{answer: sent(own, attempt.Facts{Stop: byOmar, RetryIn: time.Minute})}, "canceled omar"},
+		"error that arrives late":       {facts{answer: answer{err: own, sent: own, isOverdue: true}}, "error"},
+		"cancel, then that of a ctx":    {facts{answer: sent(&cluster.Canceled{Canceller: run.Actor}, attempt.Facts{Stop: byOmar})}, "canceled omar"},
+		"timeout, then a canceled step": {facts{answer: sent(&cluster.RemoteError{Members: []error{byOmar}}, attempt.Facts{Stop: expiry}), stop: timeout}, "deadline"},
+		"handler ignores the timeout":   {facts{answer: answer{err: &cluster.TooSlow{Actor: run.Actor}}, stop: timeout}, "deadline"},
+
+		"cancel by a node that stays":       {facts{answer: sent(byNode, attempt.Facts{}), stop: byNode}, "canceled node"},
+		"cancel at the actor, then a drain": {facts{answer: sent(own, attempt.Facts{Stop: byOmar}), stop: byNode, isNodeStop: true}, "canceled omar"},
+		"drain of a third node":             {facts{answer: sent(&cluster.Canceled{Canceller: named("third"), Cause: cluster.ErrMoved}, failed)}, "canceled third"},
+		"user of a closing node":            {facts{answer: closedBy(identity.ActorID{Name: "omar", UUID: host.UUID})}, "canceled omar"},
+		"namesake of a closing node":        {facts{answer: closedBy(named("host"))}, "canceled host"},
+		"timeout and end of an entity":      {facts{answer: sent(byHost, attempt.Facts{}), isForEntity: true, stop: timeout}, "canceled host"},
+
 		"result before a cancel":   {facts{stop: byOmar, isCanceled: true}, "ok, final"},
 		"status before a drain":    {facts{answer: answer{end: runs.End{Exit: &job.Exit{Status: 1}}}, stop: byNode, isNodeStop: true}, "error"},
 		"error before a cancel":    {facts{answer: crossed(byOmar, own, failed), stop: byOmar, isCanceled: true}, "error, final"},
@@ -115,14 +148,15 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		"done, then a cancel": {facts{answer: sent(byOmar, done), stop: byOmar, isCanceled: true}, "canceled omar, done, final"},
 		"result is no JSON":   {facts{answer: answer{err: errors.New("no JSON"), hasResult: true}}, "error, done, final"},
 
-		"refusal":              {facts{answer: refused(busy)}, "refused"},
-		"refusal and cancel":   {facts{answer: refused(busy), stop: byOmar, isCanceled: true}, "canceled omar, final"},
-		"refusal and timeout":  {facts{answer: refused(busy), stop: timeout}, "error"},
-		"refused argument":     {facts{answer: refused(argument)}, "error, final"},
-		"mismatch":             {facts{answer: mismatch, mayMove: true}, "mismatched"},
-		"mismatch that counts": {facts{answer: mismatch}, "error, final"},
-		"mismatch and cancel":  {facts{answer: mismatch, mayMove: true, stop: byOmar, isCanceled: true}, "canceled omar, final"},
-		"error after input":    {facts{answer: sent(own, failed), mayRetry: true, hadInput: true}, "error, final"},
+		"refusal":               {facts{answer: refused(busy)}, "refused"},
+		"refusal and cancel":    {facts{answer: refused(busy), stop: byOmar, isCanceled: true}, "canceled omar, final"},
+		"refusal and timeout":   {facts{answer: refused(busy), stop: timeout}, "error"},
+		"refused argument":      {facts{answer: refused(argument)}, "error, final"},
+		"refusal that may move": {facts{answer: refused(busy), mayMove: true}, "refused"},
+		"mismatch":              {facts{answer: mismatch, mayMove: true}, "mismatched"},
+		"mismatch that counts":  {facts{answer: mismatch}, "error, final"},
+		"mismatch and cancel":   {facts{answer: mismatch, mayMove: true, stop: byOmar, isCanceled: true}, "canceled omar, final"},
+		"error after input":     {facts{answer: sent(own, failed), mayRetry: true, hadInput: true}, "error, final"},
 
 		"snooze":             {facts{answer: sent(snooze, later), isQueued: true}, "snoozed for 1m0s"},
 		"snooze and exit 0":  {facts{answer: sent(snooze, attempt.Facts{RetryIn: time.Minute, IsDone: true}), isQueued: true}, "snoozed for 1m0s"},
@@ -131,8 +165,15 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		"snooze and timeout": {facts{answer: crossed(timeout, snooze, later), isQueued: true, stop: timeout}, "deadline"},
 		"snooze after input": {facts{answer: sent(snooze, later), isQueued: true, hadInput: true}, "error, final, again in 1m0s"},
 		"snooze of a start":  {facts{answer: sent(snooze, later)}, "error, final, again in 1m0s"},
+
+		"snooze, drain and cancel":     {facts{answer: crossed(byNode, snooze, later), isQueued: true, stop: byNode, isNodeStop: true, isCanceled: true}, "canceled node, final"},
+		"snooze after the lease":       {facts{answer: answer{Facts: later, err: snooze, sent: snooze, expired: new(leaseError)}, isQueued: true}, "lost"},
+		"snooze without a delay":       {facts{answer: sent(snooze, failed), isQueued: true}, "error"},
+		"snooze of a start and exit 0": {facts{answer: sent(snooze, attempt.Facts{RetryIn: time.Minute, IsDone: true})}, "error, final, again in 1m0s"},
+		"snooze once too often":        {facts{answer: sent(snooze, later), isQueued: true, run: journal.Run{Attempt: queue.MaxAttempts}}, "error, final, again in 1m0s"},
 	} {
-		c.run, c.node = run, node
+		c.run.ID, c.run.Actor = run.ID, run.Actor
+		c.node = node
 		if o := decideOutcome(&c.facts); o.summary() != c.want {
 			t.Errorf("%s: got %q, want %q", name, o.summary(), c.want)
 		}
@@ -146,6 +187,82 @@ func TestOutcome_R19_cancelOfFinishedWorkKeepsItsReason(t *testing.T) {
 	if end := decideOutcome(&f).end; end.Run.Reason != "pressed Stop" || !strings.Contains(end.Stack, "its work was done") {
 		t.Errorf("the reason is %q, and the detail %q", end.Run.Reason, end.Stack)
 	}
+}
+
+func TestOutcome_R19_saysWhatTheWorkHasMadeOfItsEnd(t *testing.T) {
+	t.Parallel()
+	shop, bank := identity.ActorID{Name: "shop", UUID: identity.New()}, identity.ActorID{Name: "bank", UUID: identity.New()}
+	endOf := func(a answer, stop error) runs.End {
+		return decideOutcome(&facts{answer: a, run: journal.Run{Actor: shop}, stop: stop}).end
+	}
+	own := &cluster.RemoteError{Source: shop, Type: "KeyError", Message: "no price"}
+	timeout := timeoutError(time.Second)
+
+	if exit := endOf(answer{end: runs.End{Exit: &job.Exit{Status: 3}}}, nil).Run.Exit; exit == nil || *exit != 3 {
+		t.Errorf("the run has the exit status %v, want 3", exit)
+	}
+	if end := endOf(answer{Facts: attempt.Facts{IsDone: true}, err: own, sent: own}, nil); end.ErrorType != own.Type || end.Source != shop.String() {
+		t.Errorf("a failure after the work lacks its type or its source: %+v", end)
+	}
+	if end := endOf(answer{err: own, sent: own}, timeout); end.Stack != "KeyError: no price" || end.Run.Reason != timeout.Error() {
+		t.Errorf("an error after the timeout has the reason %q, and the detail %q", end.Run.Reason, end.Stack)
+	}
+	for slow, want := range map[identity.ActorID]bool{shop: true, bank: false} {
+		if reason := endOf(answer{err: &cluster.TooSlow{Actor: slow}}, timeout).Run.Reason; strings.Contains(reason, "abandoned") != want {
+			t.Errorf("after %v was abandoned, the reason is %q", slow, reason)
+		}
+	}
+	const badRequest = "*worker.badRequest" // As nodes of earlier releases send it.
+	for name, c := range map[string]struct {
+		answer
+		want bool
+	}{
+		"mismatch":                   {answer{Facts: attempt.Facts{IsMismatch: true}, err: own}, true},
+		"bad request":                {answer{err: &cluster.RemoteError{Source: shop, Type: badRequest}}, true},
+		"bad request of the handler": {answer{err: &cluster.RemoteError{Source: bank, Type: badRequest}}, false},
+	} {
+		if got := endOf(c.answer, nil).IsRejected; got != c.want {
+			t.Errorf("a %s counts as a rejection: %t", name, got)
+		}
+	}
+}
+
+// Input is not stored, and a value shows that a handler has worked.
+func TestOutcome_R19_movesOnlyARunThatShowsNoWork(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.manager.mu.Lock()
+		defer w.manager.mu.Unlock()
+		for name, change := range map[string]func(*run){
+			"nothing":           func(*run) {},
+			"input":             func(r *run) { r.hadInput.Store(true) },
+			"a value":           func(r *run) { r.output.last++ },
+			"an old dispatcher": func(r *run) { r.assignment.mayMismatch = false },
+		} {
+			r := &run{ctx: w.Context(), output: new(output), assignment: &assignment{mayMismatch: true}}
+			change(r)
+			o := w.manager.outcomeOf(r, answer{Facts: attempt.Facts{IsMismatch: true}, err: errors.New("other code")})
+			if isMoved := o.event == mismatched; isMoved != (name == "nothing") {
+				w.Errorf("with %s, the outcome is %q", name, o.summary())
+			}
+		}
+	})
+}
+
+func TestOutcome_R19_takesOnlyTheStopOfTheNodeForADrain(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		m := w.manager
+		earlier := m.canceledByNode(errors.New("another reason"))
+		ctx, stop := context.WithCancelCause(w.Context())
+		stop(earlier)
+		m.CancelAll(errors.New("maintenance"))
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if o := m.outcomeOf(&run{ctx: ctx}, answer{err: earlier}); o.summary() != "canceled far" {
+			w.Errorf("the outcome is %q", o.summary())
+		}
+	})
 }
 
 func TestRecordedEnd_hasBothEndsOfALongFailure(t *testing.T) {

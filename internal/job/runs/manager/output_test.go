@@ -224,3 +224,12 @@ func TestWithout_keepsTheOrder(t *testing.T) {
 		}
 	}
 }
+
+// A busy node forgets its oldest run at each end, and must not move all others for that.
+func TestWithout_movesNothingForTheOldest(t *testing.T) {
+	t.Parallel()
+	list := []*int{new(1), new(2), new(3)}
+	if rest := without(list, list[0]); &rest[0] != &list[1] {
+		t.Error("the other elements have moved")
+	}
+}

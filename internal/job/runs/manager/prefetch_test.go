@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -249,4 +250,44 @@ func TestPrefetch_asksNoEmptyQueue(t *testing.T) {
 			w.Errorf("got %+v, want one end and one want", got)
 		}
 	}, WithVirtualTime())
+}
+
+func TestPrefetch_R18_leavesRoomToOthersHoweverManyRunsOfOneOwnerEnd(t *testing.T) {
+	t.Parallel()
+	const each = 4
+	inWorld(t, Limits{Runs: 4 * each}, func(w *world) { // Half of that is for prefetched runs.
+		c := w.manager.consumer
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for _, owner := range []string{"alice", "bob"} {
+			s := &reserver{consumer: c, key: offerKey{Subqueue: queue.Subqueue{Owner: owner}}, actor: w.actor, offer: queue.Offer{Runs: 100}}
+			s.prefetched.successes = slices.Repeat([]process.Instant{c.now()}, each)
+			c.reservers[s.key] = s
+			c.ended = append(c.ended, slices.Repeat([]ended{{reserver: s}}, each)...)
+		}
+		req := &request{Exchange: queue.Exchange{Ended: make([]journal.RunRecord, len(c.ended))}}
+		c.prefetch.addWants(req)
+		c.ended = nil
+		clear(c.reservers)
+		got := make(map[string]int)
+		for _, want := range req.Wants {
+			got[want.Subqueue.Owner] = want.Prefetch
+		}
+		if got["alice"] != each || got["bob"] != each {
+			w.Errorf("the node asks for %v, want %d runs of each owner", got, each)
+		}
+	}, WithVirtualTime())
+}
+
+// The run may return to the queue, and its sender would then wait forever.
+func TestSend_isRefusedAtOnceByAPrefetchedFunction(t *testing.T) {
+	t.Parallel()
+	behindLongRun(t, func(w *world, b *backlog, _ int) {
+		_, last := b.after(0)
+		ctx, stop := context.WithTimeout(w.Context(), 50*time.Millisecond)
+		defer stop()
+		if isTaken, err := runs.SendToRun.Call(ctx, w.service(), runs.InputRequest{ID: last.ID, Input: job.Input{End: true}}); isTaken || err != nil {
+			w.Errorf("the answer is %t, %v; want false at once", isTaken, err)
+		}
+	})
 }

@@ -181,3 +181,15 @@ func TestLinger_doesNotDelayABacklogWhoseWorkersAreAllReserved(t *testing.T) {
 		}
 	})
 }
+
+// A run that came straight back would keep the node and the dispatcher busy.
+func TestCounter_pausesAfterARefusal(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{OwnerArgs: 5}, func(w *world) {
+		w.start("count", 100, runs.Forever) // Its argument leaves no room for another.
+		w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(1))
+		if got, _ := w.offerNaps(naps(10, 100)).after(retryPause / 2); got.assigned != 1 || got.returned != 1 {
+			w.Errorf("got %+v, want one run and its return", got)
+		}
+	})
+}

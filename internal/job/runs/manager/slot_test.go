@@ -54,3 +54,19 @@ func TestSlot_onAnotherNodeIsFreedAfterEachRunAndEachReservation(t *testing.T) {
 		}
 	})
 }
+
+func TestSlot_onAnotherNodeGoesToTheNextInLineAtItsRelease(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.spawn(w.Node, endpoints[0].WithLimit(1))
+		first := w.manager.openSlot(w.far.Portal(w.actor.ID()), "count")
+		w.must(first.Await(w.Context()))
+		second := w.manager.openSlot(w.far.Portal(w.actor.ID()), "count")
+		defer second.Release()
+		first.Release()
+		time.Sleep(holdLasts / 10)
+		if report := second.Report(); !report.IsGranted {
+			w.Errorf("the second slot is %+v", report)
+		}
+	})
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -47,13 +48,16 @@ func TestSnooze_keepsTheOutputUnderTheIDOfItsAttempt(t *testing.T) {
 func TestSnooze_changesNoRunThatTheStopHasEnded(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		w.spawn(w.far, cluster.Func[int, int]("tidy").Serve(func(ctx context.Context, _ int) (int, error) {
-			<-ctx.Done()
-			time.Sleep(time.Second)
+		other, release := w.cluster.Node("other"), make(chan struct{})
+		w.spawn(other, cluster.Func[int, int]("tidy").Serve(func(context.Context, int) (int, error) {
+			<-release
 			return 0, worker.Snooze(time.Minute)
 		}))
 		d := w.offer("tidy", 0)
 		d.heard()
+		w.cluster.Fault(other, w.far, simcluster.Fault{Delay: 200 * time.Millisecond})
+		close(release)
+		time.Sleep(100 * time.Millisecond) // The snooze is on its way.
 		w.manager.CancelAll(errors.New("maintenance"))
 		_, ended := d.heard()
 		if run := w.manager.Runs()[0]; len(ended) != 1 || run.State != journal.RunCanceled || run.MayRetry() || run.Retries > 0 {

@@ -56,11 +56,15 @@ func TestNotes_doNotWaitForASlowExporter(t *testing.T) {
 	var begun, exported atomic.Int64
 	otel.SetTracerProvider(slowProvider{exported: &exported})
 	withNotes(t, Limits{}, func(w *world, _ func() *notes.Left) {
-		w.spawn(w.far, napper(&begun).WithLimit(1))
+		w.spawn(w.far, napper(&begun).WithLimit(2))
 		time.Sleep(time.Second) // Nothing else is being written then.
-		got, _ := w.offerNaps(naps(1, 1)).after(4 * noteTimeout)
-		if got.ended != 1 || begun.Load() != 1 || exported.Load() != 1 {
-			w.Errorf("got %+v, %d begins and %d spans, want one run with its span", got, begun.Load(), exported.Load())
+		b := w.offerNaps(naps(2, 1))
+		time.Sleep(noteTimeout)
+		if n := begun.Load(); n != 2 {
+			w.Errorf("%d runs have begun during the first export, want both", n)
+		}
+		if got, _ := b.after(4 * noteTimeout); got.ended != 2 || exported.Load() != 2 {
+			w.Errorf("got %+v and %d spans, want two runs with their spans", got, exported.Load())
 		}
 	})
 }
