@@ -33,8 +33,9 @@ type device struct {
 // A chore is the subject of one reminder.
 type chore struct {
 	name string
-	// meetsCrash says that its node may die between the handler and the report of its end. The example then asks for a retry.
-	meetsCrash bool
+	// mayBeLost says that its node may die, or lose its links in a freeze, between the handler and the report of its end.
+	// The example then asks for a retry.
+	mayBeLost bool
 }
 
 // Each fault hits a copy that has a busy twin, and that has queued reminders for it.
@@ -60,7 +61,7 @@ func tryFaults(t *testing.T, areCrashes bool) {
 		hit.save(t)
 		logged := len(c.Home.Log.String())
 		for i := range 20 { // They are due before, at and after the signal.
-			hit.remind(t, f.Victim, chore{fmt.Sprint(f.Name, " ", i), f.IsCrash}, time.Duration(i+10)*20*time.Millisecond)
+			hit.remind(t, f.Victim, chore{fmt.Sprint(f.Name, " ", i), !f.KeepsLinks}, time.Duration(i+10)*20*time.Millisecond)
 		}
 		hit.remind(t, f.Victim, chore{name: f.Name}, 2*time.Second)
 		reportDuring(t, f, devices)
@@ -134,7 +135,7 @@ func (d *device) attempts(all []*copies.Copy, ch chore) (numbers []string) {
 func (d *device) checkFirings(t *testing.T, all []*copies.Copy) {
 	for _, ch := range d.chores {
 		got := d.attempts(all, ch)
-		isRetry := ch.meetsCrash && len(got) == 2 && got[0] != got[1]
+		isRetry := ch.mayBeLost && len(got) == 2 && got[0] != got[1]
 		if len(got) != 1 && !isRetry {
 			t.Errorf("the reminder %q has fired in the attempts %v", ch.name, got)
 		} else if !slices.Equal(got, []string{"1"}) {
