@@ -140,6 +140,9 @@ func (g *Group) StartTree(ctx context.Context, c Command) (*Tree, error) {
 			_ = f.Close() // Closing a nil file is harmless.
 		}
 	}()
+	if ctx.Err() != nil { // The selects below would choose at random between the start and ctx.
+		return nil, fmt.Errorf("start %s: %w", c.Path, context.Cause(ctx))
+	}
 	t := &Tree{group: g, ladder: c.Ladder.withDefaults(), lifeline: c.lifeline, started: make(chan error, 1), exited: make(chan struct{}), done: make(chan struct{})}
 	t.hasScratch = c.Scratch != nil
 	if c.Linger {

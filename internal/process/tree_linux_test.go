@@ -208,8 +208,14 @@ func TestTree_startNamesWhatIsMissing(t *testing.T) {
 			t.Errorf("StartTree = %v, want %s", err, path)
 		}
 	}
-	if _, err := g.StartTree(canceled(), Command{Path: "true"}); !errors.Is(err, context.Canceled) {
-		t.Errorf("StartTree in a canceled context = %v", err)
+}
+
+func TestTree_canceledContextStartsNothing(t *testing.T) {
+	g := newGroup(t)
+	for _, path := range []string{"true", "/no/such/program"} {
+		if _, err := g.StartTree(canceled(), Command{Path: path}); !errors.Is(err, context.Canceled) {
+			t.Errorf("StartTree of %s in a canceled context = %v", path, err)
+		}
 	}
 }
 
