@@ -25,6 +25,9 @@ install -m 644 -D -t /etc/tandem /deploy/join.yaml
 install -m 600 -t /etc/tandem /deploy/join.env /deploy/server.env
 systemctl daemon-reload
 
+# A Python that has moved no longer finds its own shared library, and would load that of the system's Python.
+mkdir /opt/lib && find /opt/python/lib -maxdepth 1 -name 'libpython3.*.so.*' -exec cp {} /opt/lib \;
+echo /opt/lib >/etc/ld.so.conf && ldconfig -X
 /opt/python/bin/python3 -m venv --without-pip /opt/images/venv
 packages=$(echo /opt/images/venv/lib/python3*/site-packages)
 echo /opt/packages >"$packages/test.pth"
