@@ -63,8 +63,10 @@ func tryFaults(t *testing.T, areCrashes bool) {
 		for i := range 20 { // They are due before, at and after the signal.
 			hit.remind(t, f.Victim, chore{fmt.Sprint(f.Name, " ", i), !f.KeepsLinks}, time.Duration(i+10)*20*time.Millisecond)
 		}
-		hit.remind(t, f.Victim, chore{name: f.Name}, 2*time.Second)
+		late := chore{name: f.Name}
+		hit.remind(t, f.Victim, late, 2*time.Second)
 		reportDuring(t, f, devices)
+		hit.await(t, []chore{late}) // It fires when the twin has moved, and must not meet the next crash.
 		for _, d := range devices {
 			if !f.IsCrash { // Otherwise the verdict on a lost attempt would hold up the next fault.
 				d.await(t, d.chores)
