@@ -212,7 +212,8 @@ func TestTree_startNamesWhatIsMissing(t *testing.T) {
 
 func TestTree_canceledContextStartsNothing(t *testing.T) {
 	g := newGroup(t)
-	for _, path := range []string{"true", "/no/such/program"} {
+	// The search for a program is the first step of a start. So the error for a missing one shows that a start has begun.
+	for _, path := range []string{"true", "no-such-program"} {
 		if _, err := g.StartTree(canceled(), Command{Path: path}); !errors.Is(err, context.Canceled) {
 			t.Errorf("StartTree of %s in a canceled context = %v", path, err)
 		}
