@@ -182,12 +182,14 @@ func TestTelemetry_keepsCancelsWithTheSamplerOfAProgram(t *testing.T) {
 	}
 }
 
-// cancelEverything has web cancel a call, two runs and their actor on host, each with a reason of its own.
+// cancelEverything has web cancel a call, two runs and their actor on host, each with a reason of its own. It waits
+// until each cancel has arrived, because that of the actor could overtake the others.
 func cancelEverything(ctx context.Context, host, web *cluster.Node) error {
-	begun := make(chan struct{})
+	begun, canceled := make(chan struct{}), make(chan struct{}, 1)
 	must.Get(host.Spawn(ctx, "clerk", addItem.Serve(func(ctx context.Context, _ int) (int, error) {
 		begun <- struct{}{}
 		<-ctx.Done()
+		canceled <- struct{}{}
 		return 0, context.Cause(ctx)
 	})))
 	clerk := must.Get(web.WaitFor(ctx, "clerk"))
@@ -197,12 +199,16 @@ func cancelEverything(ctx context.Context, host, web *cluster.Node) error {
 	go call(calling)
 	<-begun
 	stop(errors.New("call"))
+	<-canceled
 
 	running := must.Get(addItem.Queue(ctx, clerk, 0, cluster.RunOptions{}))
 	<-begun
-	err := running.Cancel(ctx, errors.New("running"))
+	if err := running.Cancel(ctx, errors.New("running")); err != nil {
+		return err
+	}
+	<-canceled
 	waiting := must.Get(addItem.Queue(ctx, clerk, 0, cluster.RunOptions{Delay: time.Hour}))
-	err = errors.Join(err, waiting.Cancel(ctx, errors.New("waiting")))
+	err := waiting.Cancel(ctx, errors.New("waiting"))
 
 	go call(ctx)
 	<-begun
