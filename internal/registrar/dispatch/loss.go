@@ -193,6 +193,9 @@ func (s *queueState) readKeptCancels(ctx context.Context, node identity.UUID) (e
 
 // nameCancel makes r name its first cancel, if it is lost.
 func (s *queueState) nameCancel(r *journal.Run) {
+	if r.State != journal.RunLost { // This saves the lookups at the end of nearly every attempt.
+		return
+	}
 	cancels := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
 	if a := s.assigned.of(r.ID); a != nil {
 		cancels = append(cancels, a.cancel, s.markers.cancelOf(r))
