@@ -30,8 +30,6 @@ type member struct{ runner.Member }
 func addMember(cmd *cobra.Command) *member {
 	m := new(member)
 	addMemberFlags(cmd.Flags(), &m.Member)
-	m.Realm = cmp.Or(os.Getenv("TANDEM_REALM"), m.Realm) // Nodes get it with their other settings.
-	cmd.Flags().Lookup("realm").Usage += "; also $TANDEM_REALM"
 	return m
 }
 

@@ -4,16 +4,14 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tandem-actors/tandem/identity"
 )
 
-// tandem local prints this variable for a cluster in another realm.
-func TestMember_takesTheRealmFromItsVariableUnlessAFlagHasOne(t *testing.T) {
+// A shell may have this variable for its nodes, while scripts in it use a cluster in the default realm.
+func TestMember_ignoresTheRealmOfNodes(t *testing.T) {
 	t.Setenv("TANDEM_REALM", "blue")
-	for want, args := range map[string][]string{"blue": nil, "red": {"--realm", "red"}} {
-		cmd := new(cobra.Command)
-		m := addMember(cmd)
-		if err := cmd.ParseFlags(args); err != nil || m.Realm != want {
-			t.Errorf("with %v, the realm is %q, %v; want %q", args, m.Realm, err, want)
-		}
+	if m := addMember(new(cobra.Command)); m.Realm != identity.DefaultRealm {
+		t.Errorf("the realm is %q", m.Realm)
 	}
 }
