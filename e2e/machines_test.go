@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,6 +40,20 @@ func TestLocal_isFoundWithoutVariables(t *testing.T) {
 	l.expect(0, `more`, "registrar", "list")
 	local.stop(syscall.SIGKILL)
 	l.expect(5, `no local cluster runs`, "ps", "--use", "local")
+}
+
+func TestLocal_isFoundByEachAddressThatItPrints(t *testing.T) {
+	t.Parallel()
+	l := newLoneTandem(t, "").withHome()
+	l.start("local", "--nodes=1").prints(1, `find the cluster by themselves`)
+	// The gateway listens on 127.0.0.1, which is not the text of its flag.
+	second := l.start("local", "--nodes=1", "--realm=blue", "--gateway=localhost:0", "--pool", "say=printf '[%s]'")
+	common := l.env
+	for _, name := range []string{"TANDEM_GATEWAY", "TANDEM_CLUSTER", "REGISTRAR_ADDR"} {
+		l.env = append(slices.Clone(common), second.prints(1, `export (`+name+`=\S+)`)[1])
+		l.expect(0, `\nsay `, "actors")
+		l.expect(0, `^\[a\]$`, "exec", "say", "--", "a")
+	}
 }
 
 // freePorts are the flags of a server that disturbs no other test.

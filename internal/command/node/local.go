@@ -68,9 +68,10 @@ type local struct {
 	demo func(context.Context, daemon.Ready) error
 	keep bool
 
-	isAnnounced bool // whether commands and clients find the cluster without variables
-	out         *printer
-	group       *process.Group
+	isAnnounced      bool   // whether commands and clients find the cluster without variables
+	announcedGateway string // the URL by which commands recognize it; the listener may spell its address differently
+	out              *printer
+	group            *process.Group
 }
 
 // anyPort lets the system choose a port on the loopback interface.
@@ -208,7 +209,7 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 		}
 		l.out.isMuted.Store(false)
 	}
-	l.banner(ready, registrar, nodes, gateway)
+	l.banner(ready, registrar, nodes, cmp.Or(l.announcedGateway, gateway))
 	watch.Go(func() { l.watch(watching, ready.HTTPURL) })
 	watch.Go(func() { forwardSignals(watching, reloads, nodes) })
 	for i, n := range nodes {

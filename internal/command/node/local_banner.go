@@ -29,11 +29,11 @@ import (
 func (l *local) announce(ready daemon.Ready) (withdraw func()) {
 	l.gateway = reservePort(l.gateway)
 	scheme, _, _ := strings.Cut(ready.HTTPURL, "://")
-	gateway := scheme + "://" + l.gateway
+	l.announcedGateway = scheme + "://" + l.gateway
 	if host, port, _ := net.SplitHostPort(l.gateway); host == "" || net.ParseIP(host).IsUnspecified() {
-		gateway = scheme + "://127.0.0.1:" + port
+		l.announcedGateway = scheme + "://127.0.0.1:" + port
 	}
-	found := logins.Local{Cluster: logins.Cluster{Gateway: gateway, Registrars: []string{ready.HTTPURL}}, NATS: ready.NATSURL, Realm: l.realm}
+	found := logins.Local{Cluster: logins.Cluster{Gateway: l.announcedGateway, Registrars: []string{ready.HTTPURL}}, NATS: ready.NATSURL, Realm: l.realm}
 	found.Token = l.ownerToken()
 	err := addKeys(&found, l.keys)
 	if err == nil {
@@ -146,7 +146,7 @@ func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*p
 func (l *local) nextSteps(ready daemon.Ready, gateway string, pid int, node string) string {
 	keys, token := showKeys(l.keys)
 	exports := fmt.Sprintf("  export REGISTRAR_ADDR=%s\n  export GATEWAY=%s\n  export TANDEM_GATEWAY=%s\n  export TANDEM_CLUSTER=%s\n%s", ready.HTTPURL, gateway, gateway, ready.NATSURL, keys)
-	if l.realm != identity.DefaultRealm {
+	if l.realm != identity.DefaultRealm { // Nodes and Go programs read it.
 		exports += "  export TANDEM_REALM=" + cli.Quote(l.realm) + "\n"
 	}
 	if owner := l.ownerToken(); owner != "" {
