@@ -45,7 +45,8 @@ of the apps to agents. With --http, this node is a gateway, which /openapi.json 
 It takes the first of these clusters:
 
   1. that of --join or --nats, of $TANDEM_CLUSTER, or of the settings file
-  2. that of "tandem local", while that command runs
+  2. that of "tandem local", while that command runs; if several run,
+     $TANDEM_GATEWAY or $REGISTRAR_ADDR chooses one
   3. the one at the default port of this machine, if --keys, --nats-creds, --realm,
      --insecure, $TANDEM_KEYS or $TANDEM_NATS_CREDS is given
   4. the one that this machine has joined, by "tandem join" or by this command

@@ -39,8 +39,9 @@ func (c *choice) findRegistrar(cmd *cobra.Command) error {
 	return cli.Errorf(cli.Usage, "give --registrar here, or to: tandem login", "the saved cluster %s has no registrar, which this command needs", c.name)
 }
 
-// followGateway makes the registrar of $TANDEM_GATEWAY the default of cmd, if nothing else says where to ask. Keys
-// without an address are for the registrar of this machine, and so is "registrar drain".
+// followGateway makes the registrar of $TANDEM_GATEWAY the default of cmd, if nothing else says where to ask. That
+// gateway is not a local cluster's. So keys without an address are for the registrar of this machine, and so is
+// "registrar drain".
 func followGateway(cmd *cobra.Command) error {
 	gateway := os.Getenv(gatewayVar)
 	drainsRegistrar := cmd.Name() == "drain" && cmd.Parent().Name() == "registrar"
