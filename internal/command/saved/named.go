@@ -2,8 +2,11 @@ package saved
 
 import (
 	"errors"
+	"net"
+	"net/url"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -32,20 +35,37 @@ func AddNamedLocal(root *cobra.Command) {
 // NamedLocal returns the local cluster that the environment names. ok is false if no variable has an address, or if one
 // of them may mean another cluster. A job does not get the keys, which have the rights of its user.
 func NamedLocal() (l logins.Local, ok bool) {
-	if !slices.ContainsFunc(clusterVars, func(name string) bool { return os.Getenv(name) != "" }) {
+	if len(AddressVars()) == 0 {
 		return l, false
 	}
-	fits := func(name string, values ...string) bool {
-		return os.Getenv(name) == "" || slices.Contains(values, os.Getenv(name))
+	fits := func(name string, addresses ...string) bool {
+		isMeant := func(address string) bool { return plainURL(address) == plainURL(os.Getenv(name)) }
+		return os.Getenv(name) == "" || slices.ContainsFunc(addresses, isMeant)
 	}
 	l, ok = logins.FindLocal(func(l logins.Local) bool {
-		hasAddresses := fits(clusterVar, l.NATS) && fits(gatewayVar, l.Gateway) && fits("REGISTRAR_ADDR", l.Registrars...)
-		return hasAddresses && fits("TANDEM_REALM", l.Realm)
+		return fits(clusterVar, l.NATS) && fits(gatewayVar, l.Gateway) && fits("REGISTRAR_ADDR", l.Registrars...)
 	})
 	if hasNoLogin() {
 		l.Keys = ""
 	}
 	return l, ok
+}
+
+// AddressVars returns the names of the variables that are set to an address of a cluster.
+func AddressVars() []string {
+	return slices.DeleteFunc(slices.Clone(clusterVars), func(name string) bool { return os.Getenv(name) == "" })
+}
+
+// plainURL returns one text for the ways in which people write an address: with a slash at its end, and with localhost.
+func plainURL(address string) string {
+	u, err := url.Parse(strings.TrimRight(address, "/"))
+	if err != nil {
+		return address
+	}
+	if strings.EqualFold(u.Hostname(), "localhost") {
+		u.Host = net.JoinHostPort("127.0.0.1", u.Port())
+	}
+	return u.String()
 }
 
 // useNamedLocal gives cmd what its flags and variables leave open, if the variables name a local cluster. It reports
@@ -60,7 +80,8 @@ func useNamedLocal(cmd *cobra.Command) (ok bool, err error) {
 		return false, nil
 	}
 	defaults := map[string][]string{"join": {l.NATS}, "realm": {l.Realm}, "registrar": l.Registrars}
-	if flags.Changed("token-file") { // Only gateways check tokens.
+	// Only gateways check tokens. The variable yields to the announced address, because on IPv6 localhost may be another program.
+	if flags.Changed("token-file") || os.Getenv(gatewayVar) != "" {
 		defaults["gateway"] = []string{l.Gateway}
 	}
 	if !hasKeys(cmd) {

@@ -69,6 +69,8 @@ func TestNamedLocal_oneVariableIsEnough(t *testing.T) {
 		{"TANDEM_CLUSTER=n2 REGISTRAR_ADDR=r2 TANDEM_GATEWAY=g2 TANDEM_REALM=realm2", "", "n2 realm2 g2 r2 k2"},
 		{"TANDEM_CLUSTER=n2", "--token-file mine", "n2 realm2 g2 r2 k2"},
 		{"TANDEM_CLUSTER=n2", "--config file", "n2 realm2 - r2 k2"},
+		{"TANDEM_CLUSTER=n1 TANDEM_REALM=stale", "", "n1 realm1 - r1 k1"},
+		{"TANDEM_CLUSTER=n2/ REGISTRAR_ADDR=r2/ TANDEM_GATEWAY=g2/", "", "n2 realm2 g2 r2 k2"},
 		// What the user has said stays.
 		{"TANDEM_CLUSTER=n1 TANDEM_KEYS=mine", "", "n1 realm1 - r1 mine"},
 		{"TANDEM_CLUSTER=n1", "--realm mine --keys mine", "n1 mine - r1 mine"},
@@ -77,7 +79,6 @@ func TestNamedLocal_oneVariableIsEnough(t *testing.T) {
 		{"TANDEM_CLUSTER=n4", "", "n4 - - - -"},
 		{"TANDEM_CLUSTER=n1 REGISTRAR_ADDR=r2", "", "n1 - - r2 -"},
 		{"TANDEM_CLUSTER=n1 TANDEM_GATEWAY=other", "", "n1 - other - -"},
-		{"TANDEM_CLUSTER=n1 TANDEM_REALM=other", "", "n1 - - - -"},
 		{"TANDEM_CLUSTER=n1", "--registrar other", "n1 - - other -"},
 		{"REGISTRAR_ADDR=r1", "--config file", "- - - r1 -"},
 	} {
@@ -95,5 +96,19 @@ func TestNamedLocal_oneVariableIsEnough(t *testing.T) {
 	}
 	if got := runWithAllFlags(t, AddNamedLocal, ""); got != "- - - - -" {
 		t.Errorf("without a variable, node has %q", got)
+	}
+}
+
+func TestPlainURL_joinsOnlySpellingsOfOneAddress(t *testing.T) {
+	t.Parallel()
+	const announced = "https://127.0.0.1:80"
+	for address, want := range map[string]bool{
+		"https://127.0.0.1:80/": true, "https://localhost:80": true, "HTTPS://Localhost:80/": true,
+		"http://127.0.0.1:80": false, "https://localhost:81": false, "https://localhost": false, "https://127.0.0.2:80": false,
+		"https://localhost.example:80": false, "https://127.0.0.1:80/other": false, "https://bob@localhost:80": false, "::": false,
+	} {
+		if got := plainURL(address) == plainURL(announced); got != want {
+			t.Errorf("%s means %s: %t", address, announced, got)
+		}
 	}
 }
