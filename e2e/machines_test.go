@@ -54,6 +54,8 @@ func TestLocal_isFoundByEachAddressThatItPrints(t *testing.T) {
 		l.expect(0, `\nsay `, "actors")
 		l.expect(0, `^\[a\]$`, "exec", "say", "--", "a")
 	}
+	l.env = append(slices.Clone(common), "TANDEM_GATEWAY=http://127.0.0.1:1")
+	l.start("start", "--pool", "more=true").prints(1, `joins the local cluster at .* follow \$TANDEM_GATEWAY`)
 }
 
 // freePorts are the flags of a server that disturbs no other test.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"strconv"
@@ -144,6 +145,10 @@ func (s *starter) runFound(cmd *cobra.Command) error {
 			return err
 		}
 		if ok {
+			if others := saved.AddressVars(); len(others) > 0 {
+				const warning = "warning: this node joins the local cluster at %s, but other commands follow $%s; to join another cluster, give --join\n"
+				fmt.Fprintf(cmd.ErrOrStderr(), warning, local.NATS, strings.Join(others, " and $"))
+			}
 			return s.runLocal(cmd, local)
 		}
 	}
