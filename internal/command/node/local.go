@@ -91,8 +91,8 @@ func localCommand(isTandem bool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "local",
 		Short: "Run a whole cluster on this machine until Ctrl-C",
-		Long: `Run a registrar and several nodes on this machine, each in its own process. They
-listen on the loopback interface only, and each event prints one line. All processes
+		Long: `Run a registrar and several nodes on this machine, each in its own process. By
+default they listen only on loopback, and each event prints one line. All processes
 end with this command, and so does the history of runs, unless --state-dir is given.
 On Linux, only you and root can use a cluster without keys.
 
