@@ -111,4 +111,5 @@ e2e-k8s: ## The chart on a real Kubernetes of its own; as root. ARGS=-run=Load f
 	e2e/k8s/run.sh $(ARGS)
 
 e2e-ops: ## Closed ports, alerts in Prometheus, units in a booted systemd; as root.
-	go test -count 1 -v -timeout 30m -run TestOperator ./e2e -operator $(ARGS)
+	.ci/tools helm
+	PATH="$(TOOLS):$$PATH" go test -count 1 -v -timeout 30m -run TestOperator ./e2e -operator $(ARGS)
