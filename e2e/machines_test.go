@@ -47,12 +47,16 @@ func TestLocal_isFoundByEachAddressThatItPrints(t *testing.T) {
 	l := newLoneTandem(t, "").withHome()
 	l.start("local", "--nodes=1").prints(1, `find the cluster by themselves`)
 	// The gateway listens on 127.0.0.1, which is not the text of its flag.
-	second := l.start("local", "--nodes=1", "--realm=blue", "--gateway=localhost:0", "--pool", "say=printf '[%s]'")
+	second := l.start("local", "--nodes=1", "--realm=blue", "--gateway=[::ffff:127.0.0.1]:0", "--pool", "say=printf '[%s]'")
+	nats := second.prints(1, `export TANDEM_CLUSTER=(\S+)`)[1]
 	common := l.env
 	for _, name := range []string{"TANDEM_GATEWAY", "TANDEM_CLUSTER", "REGISTRAR_ADDR"} {
 		l.env = append(slices.Clone(common), second.prints(1, `export (`+name+`=\S+)`)[1])
 		l.expect(0, `\nsay `, "actors")
 		l.expect(0, `^\[a\]$`, "exec", "say", "--", "a")
+		if joined := l.start("start", "--pool", "more=true").prints(1, `"node up".*"cluster":"([^"]+)"`)[1]; joined != nats {
+			t.Errorf("with $%s, a node joins %s, want %s", name, joined, nats)
+		}
 	}
 	l.env = append(slices.Clone(common), "TANDEM_GATEWAY=http://127.0.0.1:1")
 	l.start("start", "--pool", "more=true").prints(1, `joins the local cluster at .* follow \$TANDEM_GATEWAY`)
