@@ -130,7 +130,7 @@ func renewNow(cmd *cobra.Command, choose func(*cobra.Command) (choice, error)) {
 // NamesOther reports whether a variable or the current login may name another cluster than that with the authority in PEM.
 func NamesOther(authority string) bool {
 	all, err := logins.Load()
-	if err != nil || slices.ContainsFunc(clusterVars, func(name string) bool { return os.Getenv(name) != "" }) {
+	if err != nil || len(AddressVars()) > 0 {
 		return err == nil
 	}
 	c, err := all.Find(cmp.Or(usedName(), all.Current))
@@ -139,7 +139,7 @@ func NamesOther(authority string) bool {
 
 // isNamed reports whether a flag of cmd or a variable names a cluster.
 func isNamed(cmd *cobra.Command) bool {
-	return slices.ContainsFunc(clusterFlags, cmd.Flags().Changed) || slices.ContainsFunc(clusterVars, func(name string) bool { return os.Getenv(name) != "" })
+	return slices.ContainsFunc(clusterFlags, cmd.Flags().Changed) || len(AddressVars()) > 0
 }
 
 // chooseFor returns the cluster to which cmd falls back. It has no name if there is none.
