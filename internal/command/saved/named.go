@@ -80,9 +80,9 @@ func useNamedLocal(cmd *cobra.Command) (ok bool, err error) {
 		return false, nil
 	}
 	defaults := map[string][]string{"join": {l.NATS}, "realm": {l.Realm}, "registrar": l.Registrars}
-	// Only gateways check tokens. The variable yields to the announced address, because on IPv6 localhost may be another program.
+	// Only gateways check tokens. The gateway listens on IPv4, so on IPv6 localhost may be another program.
 	if flags.Changed("token-file") || os.Getenv(gatewayVar) != "" {
-		defaults["gateway"] = []string{l.Gateway}
+		defaults["gateway"] = []string{plainURL(l.Gateway)}
 	}
 	if !hasKeys(cmd) {
 		defaults["keys"] = []string{l.Keys}

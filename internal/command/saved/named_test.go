@@ -99,6 +99,24 @@ func TestNamedLocal_oneVariableIsEnough(t *testing.T) {
 	}
 }
 
+func TestNamedLocal_isAskedAtTheAddressOfItsListener(t *testing.T) {
+	newHome(t)
+	const byName, byNumber = "http://localhost:80", "http://127.0.0.1:80"
+	for _, announced := range []string{byName, byNumber} {
+		withdraw, err := logins.Announce(logins.Local{Cluster: logins.Cluster{Gateway: announced, Registrars: []string{"r"}}, NATS: "n", Realm: "realm", Keys: "k"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, variable := range []string{byName, byNumber} {
+			t.Setenv(gatewayVar, variable)
+			if got, want := runWithAllFlags(t, AddFallback, ""), "n realm "+byNumber+" r k"; got != want {
+				t.Errorf("with %s announced and %s in the variable, the command has %q, want %q", announced, variable, got, want)
+			}
+		}
+		withdraw()
+	}
+}
+
 func TestPlainURL_joinsOnlySpellingsOfOneAddress(t *testing.T) {
 	t.Parallel()
 	const announced = "https://127.0.0.1:80"
