@@ -45,7 +45,11 @@ func TestLocal_isFoundWithoutVariables(t *testing.T) {
 func TestLocal_isFoundByEachAddressThatItPrints(t *testing.T) {
 	t.Parallel()
 	l := newLoneTandem(t, "").withHome()
-	l.start("local", "--nodes=1").prints(1, `find the cluster by themselves`)
+	first := l.start("local", "--nodes=1", "--gateway=localhost:0")
+	first.prints(1, `find the cluster by themselves`)
+	if host := first.prints(1, `export TANDEM_GATEWAY=http://(\S+):`)[1]; host != "127.0.0.1" {
+		t.Errorf("the gateway is announced at %s, which may be another program on IPv6", host)
+	}
 	// The gateway listens on 127.0.0.1, which is not the text of its flag.
 	second := l.start("local", "--nodes=1", "--realm=blue", "--gateway=[::ffff:127.0.0.1]:0", "--pool", "say=printf '[%s]'")
 	nats := second.prints(1, `export TANDEM_CLUSTER=(\S+)`)[1]

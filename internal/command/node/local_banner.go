@@ -30,7 +30,10 @@ func (l *local) announce(ready daemon.Ready) (withdraw func()) {
 	l.gateway = reservePort(l.gateway)
 	scheme, _, _ := strings.Cut(ready.HTTPURL, "://")
 	l.announcedGateway = scheme + "://" + l.gateway
-	if host, port, _ := net.SplitHostPort(l.gateway); host == "" || net.ParseIP(host).IsUnspecified() {
+	host, port, _ := net.SplitHostPort(l.gateway)
+	isEverywhere := host == "" || net.ParseIP(host).IsUnspecified()
+	// For localhost, the gateway listens only on IPv4. A client may try IPv6 first, and send its token to another program.
+	if isEverywhere || strings.EqualFold(host, "localhost") {
 		l.announcedGateway = scheme + "://127.0.0.1:" + port
 	}
 	found := logins.Local{Cluster: logins.Cluster{Gateway: l.announcedGateway, Registrars: []string{ready.HTTPURL}}, NATS: ready.NATSURL, Realm: l.realm}

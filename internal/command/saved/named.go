@@ -80,7 +80,8 @@ func useNamedLocal(cmd *cobra.Command) (ok bool, err error) {
 		return false, nil
 	}
 	defaults := map[string][]string{"join": {l.NATS}, "realm": {l.Realm}, "registrar": l.Registrars}
-	// Only gateways check tokens. The gateway listens on IPv4, so on IPv6 localhost may be another program.
+	// Only gateways check tokens. The variable, or a cluster of release 0.6.0, may say localhost. The gateway then listens
+	// only on IPv4, and another program may have its port on IPv6.
 	if flags.Changed("token-file") || os.Getenv(gatewayVar) != "" {
 		defaults["gateway"] = []string{plainURL(l.Gateway)}
 	}
