@@ -105,11 +105,9 @@ func PrintCurrent(cmd *cobra.Command, name string) {
 // printOverride prints a note if a variable stands before the saved clusters. If name is not empty, it also does so if
 // commands would use another cluster than that.
 func printOverride(cmd *cobra.Command, name string) {
-	for _, variable := range clusterVars {
-		if os.Getenv(variable) != "" {
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: while $%s is set, commands use no saved cluster\n", variable)
-			return
-		}
+	if variables := AddressVars(); len(variables) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "note: while $%s is set, commands use no saved cluster\n", variables[0])
+		return
 	}
 	if c, err := choose(os.Getenv(useVar)); name != "" && err == nil && c.name != name {
 		fmt.Fprintf(cmd.ErrOrStderr(), "note: for now, commands use the cluster %s, unless they have --%s %s\n", c.name, useFlag, name)
