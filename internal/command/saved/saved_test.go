@@ -109,11 +109,23 @@ func TestAnnounce_refusesASecondCluster(t *testing.T) {
 	withdraw()
 }
 
+func TestUse_namesTheVariableThatOverridesIt(t *testing.T) {
+	newHome(t)
+	if got := run(t, "use b"); strings.Contains(got, "note:") {
+		t.Errorf("without a variable, it prints %q", got)
+	}
+	t.Setenv(gatewayVar, "https://other")
+	if got, want := run(t, "use b"), "while $TANDEM_GATEWAY is set, commands use no saved cluster"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestCommands_keepTokensPrivate(t *testing.T) {
 	newHome(t)
 	path, _ := logins.PathOf(logins.ClustersFile)
 	for _, step := range [][2]string{
 		{"use c", `error: no saved cluster is called "c"`},
+		{"use local", "the local cluster is used whenever it runs"},
 		{"clusters", "a * https://a - b - https://b"},
 		{"use b", "the current cluster is b"},
 		{"clusters -o json", `"name": "b", "used": true`},
