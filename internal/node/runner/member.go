@@ -32,8 +32,8 @@ const MinLinkTimeout = 1500 * time.Millisecond
 const DefaultJoinTimeout = 5 * time.Second
 
 // openTimeout is how long an endpoint may take to start, unless its caller has a shorter
-// deadline. A pool may take a job early, which then waits there behind others, at most as long as a queued run may.
-const openTimeout = queue.MaxWait
+// deadline. A pool may take a job early, which then waits there behind others.
+const openTimeout = 7 * 24 * time.Hour
 
 // A Member says how a process joins a cluster. Fields without a comment go to [cluster.Config] as they are.
 type Member struct {

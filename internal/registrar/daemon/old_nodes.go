@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/compat"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/journal"
@@ -29,7 +28,7 @@ const (
 	// namedFor is how long a refused node is still named after its end. A service manager may start it again and again.
 	namedFor = time.Minute
 	// oldGrace is how long the work of a refused node may go on. SIGTERM shortens that as usual.
-	oldGrace = queue.MaxWait
+	oldGrace = 7 * 24 * time.Hour
 )
 
 // refuseOldNodes finds out which processes of unsupported releases are Tandem's own nodes, and drains those. Programs

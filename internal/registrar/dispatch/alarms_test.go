@@ -10,26 +10,37 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
+const week = 7 * 24 * time.Hour
+
+func TestWait_Q16EndsOnlyByItsExpiry(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.leave(w.join("a", "job"))
+		plain, old := w.add(), w.add(withID(store.FirstID(time.Now().Add(-time.Hour))))
+		expiring := w.add(withPlan(queue.Plan{ExpiresIn: 2 * week}))
+		for _, want := range []string{journal.RunQueued, journal.RunDeadline} {
+			w.pass(week + time.Hour)
+			w.status() // Another clock confirms the time.
+			w.pass(expireEvery)
+			w.is(want, expiring)
+			w.is(journal.RunQueued, plain, old)
+		}
+	})
+}
+
 func TestDelay_Q16CostsNothingUntilItIsDue(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, old := w.join("a", "job"), store.FirstID(time.Now())
-		id := w.add(withPlan(queue.Plan{Delay: 2 * queue.MaxWait}))
+		a := w.join("a", "job")
+		id := w.add(withPlan(queue.Plan{Delay: 2 * week}))
 		w.newTerm()
 		w.reads = 0
-		w.pass(2*queue.MaxWait - time.Hour)
+		w.pass(2*week - time.Hour)
 		w.takes(a)
 		w.pass(time.Hour - time.Second)
 		if q := w.status().Queues[0]; w.reads > 0 || q.Later != 1 || q.Ready != 0 || !q.Oldest.IsZero() {
 			w.Errorf("after %d reads, the queue is %+v", w.reads, q)
 		}
 		w.pass(time.Second)
-		w.add(withID(old))
-		for _, want := range []string{journal.RunQueued, journal.RunDeadline} {
-			w.pass(queue.MaxWait - time.Hour)
-			w.status()
-			w.pass(expireEvery)
-			w.is(want, id, old)
-		}
+		w.takes(a, id)
 	})
 }
 

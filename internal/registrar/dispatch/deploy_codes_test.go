@@ -317,20 +317,14 @@ func TestWhy_Q21SaysWhenTheWaitForAMissingEndpointEnds(t *testing.T) {
 		old := w.join("old", "job")
 		w.leave(w.join("new", "job", "new"))
 		now := time.Now().UTC()
-		plain := w.add(at("new"))
-		ends := map[identity.UUID]time.Time{
-			plain: identity.Born(plain).Add(queue.MaxWait).UTC(),
-			w.add(at("new"), withPlan(queue.Plan{ExpiresAt: now.Add(time.Hour)})): now.Add(time.Hour),
-		}
+		expiring := w.add(at("new"), withPlan(queue.Plan{ExpiresAt: now.Add(time.Hour)}))
 		w.actors = slices.DeleteFunc(w.actors, func(a identity.ActorID) bool { return a == old })
 		w.pass(time.Second)
-		for id, end := range ends {
-			w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "it waits until " + end.Format(time.RFC3339)})
-		}
+		until := "it waits until " + now.Add(time.Hour).Format(time.RFC3339)
+		w.waits(expiring, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: until})
 		w.actors = append(w.actors, old)
-		id := w.add(at("new"))
 		w.lacks(old, 5*time.Second)
-		w.waits(id, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "it lacks new; it waits until"})
+		w.waits(expiring, journal.Wait{Cause: journal.WaitNoPool, Pool: "farm", Text: "it lacks new; " + until})
 	})
 }
 

@@ -32,17 +32,22 @@ func (pt *poolTable) checkKind(a *queue.Add) queue.Answer {
 	return queue.Answer{}
 }
 
-// delayReturned delays the returned run e if it is that of an entity, so that the runs of other keys can pass it. Each delay
-// restarts the limit on waiting time, so an expiry takes its place. A retry outlasts that, and is then delayed no more.
+// delayReturned delays the returned run e if it is that of an entity, so that the runs of other keys can pass it.
 func (rd *round) delayReturned(e *store.Entry) {
-	r, w := &e.Record.Run, e.Waiting
-	if !lease.IsEntity(r.Actor.Name) || rd.hasCome(r.Expires) {
-		return
+	if lease.IsEntity(e.Record.Run.Actor.Name) {
+		rd.delay(e, returnPause+rand.N(3*returnPause))
 	}
-	allowAlarms(w)
-	w.Pause = returnPause + rand.N(3*returnPause)
-	w.IsDelayed, r.NotBefore = true, rd.timeAfter(w.Pause)
-	if r.Expires.IsZero() {
-		r.Expires = rd.timeAfter(queue.MaxWait)
+}
+
+// delay lets the waiting run e be due after pause, or when it expires.
+func (rd *round) delay(e *store.Entry, pause time.Duration) {
+	r, w := &e.Record.Run, e.Waiting
+	if expiry := expiryOf(r); !expiry.IsZero() {
+		pause = min(pause, expiry.Sub(rd.now))
+	}
+	if pause > 0 {
+		allowAlarms(w)
+		w.IsDelayed, w.Pause = true, pause
+		r.NotBefore = rd.timeAfter(pause)
 	}
 }

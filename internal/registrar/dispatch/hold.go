@@ -71,7 +71,6 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 	// Change a copy with the next version, which supersedes the stored entry.
 	e = revise(e, 1)
 	e.Restored = false
-	// The run had to wait for the operator, so the limit on waiting time no longer applies.
 	e.Waiting.Released = true
 	s.round.write(e)
 	s.enqueue(e)

@@ -6,9 +6,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Intervals of maintenance.
@@ -96,7 +93,6 @@ func (s *queueState) maintain(ctx context.Context) error {
 			// Dropped retries left pieces of their requests in the store. A recount finds these, so that they expire.
 			s.maintenance.mustRecount = true
 		}
-		s.expireRuns()
 		if err := s.results.expire(ctx); err != nil {
 			return err
 		}
@@ -107,12 +103,4 @@ func (s *queueState) maintain(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// expireRuns ends the runs that have waited for too long. The clock of another process must agree, so that one wrong
-// clock does not end the whole queue.
-func (s *queueState) expireRuns() {
-	now := s.round.confirmedTime()
-	limit := store.FirstID(now.Add(-queue.MaxWait))
-	s.endAll(s.order.ExtractOlder(limit), ending{state: journal.RunDeadline, reason: "it has waited in the queue for 7 days"})
 }

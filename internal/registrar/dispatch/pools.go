@@ -26,8 +26,9 @@ const (
 
 	maxVariants = 8 // For each name. The oldest one is dropped.
 	// keepVariant is how long a variant outlasts its node while other pools have the name. The newest one has not been
-	// replaced by an update, so it lasts as long as a run may wait.
+	// replaced by an update, so it lasts for keepNewest.
 	keepVariant = time.Hour
+	keepNewest  = 7 * 24 * time.Hour
 	maxExists   = 256 // The most endpoints in nameData.Exists, and the most bytes of each.
 )
 
@@ -262,7 +263,7 @@ func (pt *poolTable) expire() {
 // expireVariants drops outdated declarations of a pool. Nodes may declare one name with different endpoints or owners,
 // and d.Variants has each such variant, the oldest first. A variant is dropped when its node has been gone for too
 // long. That time counts only while other nodes serve the name, so an outage of the whole pool drops nothing. A sole
-// variant always stays. The newest one was not superseded by an update, so it stays for as long as a run may wait.
+// variant always stays. The newest one was not superseded by an update, so it stays for longer.
 func (pt *poolTable) expireVariants(d nameData) {
 	actors, all := pt.actorsOf(d.Name), d.Variants
 	if len(all) < 2 {
@@ -272,7 +273,7 @@ func (pt *poolTable) expireVariants(d nameData) {
 	for i, v := range all {
 		keep := keepVariant
 		if i == len(all)-1 {
-			keep = queue.MaxWait
+			keep = keepNewest
 		}
 		switch {
 		case len(actors) == 0 || slices.ContainsFunc(actors, func(a identity.ActorID) bool { return a.Node.Name == v.Node }):

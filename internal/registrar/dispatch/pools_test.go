@@ -193,7 +193,7 @@ func TestName_Q10KeepsItsOnlyDeclarationWhileNoOtherPoolLoads(t *testing.T) {
 		w.leave(w.join("a", "job"))
 		w.join("broken")
 		w.declare(queue.Pool{Node: "broken"})
-		for range 4 * queue.MaxWait / rewriteNameAfter {
+		for range 4 * keepNewest / rewriteNameAfter {
 			w.pass(rewriteNameAfter / 2)
 		}
 		w.add()

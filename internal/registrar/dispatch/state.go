@@ -327,7 +327,6 @@ func orderOf(e *store.Entry) *order.Run {
 		o.Order = w.Order
 		o.Replace, o.Reach = w.Replace, w.Extras().Reach
 		o.AtOnce = w.AtOnce
-		// A run that an operator released is exempt from the limit on waiting time.
 		o.WasOnHold = w.Released
 		// The run may need a node that stops work when cut off from the registrars (Lease). Plan says that it has
 		// options such as retries. Avoid names a node that must not get it.

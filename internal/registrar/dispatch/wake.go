@@ -96,14 +96,14 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 }
 
 // advance applies change, which lifts a delay, dependency or other restriction, to the waiting run e, and stores and
-// requeues the run. The limit on waiting time counts anew from here.
+// requeues the run. Its age in the queue counts anew from here.
 func (s *queueState) advance(e *store.Entry, change func(*queue.Waiting)) {
 	s.dequeue(e)
 	// Work on a copy whose version is higher by 1, so that it replaces the stored entry.
 	e = revise(e, 1)
 	change(e.Waiting)
 	// If this clock is behind the time when the run was requested (Since) or may start (NotBefore), counting from now
-	// would let the run expire early.
+	// would make the run look older than it is.
 	e.Waiting.Due = slices.MaxFunc([]time.Time{s.round.now, e.Record.Run.NotBefore, e.Record.Run.Since}, time.Time.Compare).Truncate(time.Second)
 	s.round.write(e)
 	s.enqueue(e)

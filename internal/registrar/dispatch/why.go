@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -42,21 +41,11 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	case o.IsNotDue:
 		return nil, nil
 	}
-	waiter := &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted(), Until: endOfWait(r, o)}
+	waiter := &queue.Waiter{Run: r.ID, Subqueue: subqueueOf(r), Batch: r.Batch, Wanted: o.Wanted(), Until: expiryOf(r).UTC()}
 	if d := e.Waiting.Deploy; d.IsWaiting {
 		waiter.DeployUntil = d.Until
 	}
 	return nil, waiter
-}
-
-// endOfWait returns when the due run r, which is o in the order, ends if it has not begun. It is zero if r waits without a limit.
-func endOfWait(r *journal.Run, o *order.Run) time.Time {
-	expiry := expiryOf(r)
-	limit := identity.Born(cmp.Or(o.Due, o.SortID, o.ID)).Add(queue.MaxWait)
-	if o.WasOnHold || !expiry.IsZero() && expiry.Before(limit) {
-		return expiry.UTC()
-	}
-	return limit.UTC()
 }
 
 // delayOf returns the explanation for users that the run r, or its retry, is delayed.

@@ -2,7 +2,6 @@ package integration_test
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -114,18 +113,6 @@ func TestQueue_timesApplyAsTheySay(t *testing.T) {
 			}
 		}
 		f.hasRun(7, true)
-	})
-}
-
-func TestQueue_doesNotCountTheAgeOfAnIDAsWaiting(t *testing.T) {
-	inFarm(t, manager.Limits{}, func(f *farm) {
-		id := identity.New()
-		binary.BigEndian.PutUint64(id[:], uint64(time.Now().Add(time.Minute-queue.MaxWait).UnixMilli())<<16)
-		run, err := f.Starter().Queue(f.Node.As(f.Context(), "alice", id), "declared", jobSpec(0))
-		f.cluster.check(err)
-		if got := f.verdict(run); got != journal.RunQueued {
-			f.Errorf("the run is %q", got)
-		}
 	})
 }
 

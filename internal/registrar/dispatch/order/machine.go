@@ -51,7 +51,7 @@ type Kind struct {
 	IsNotDue            bool          // It waits for a time or for other runs, and keeps its position in its group.
 	Needs               Needs         // Take and Ready know its endpoint by a longer name; see [Split].
 	Due                 identity.UUID // Unless it is zero, the run is as old as this id.
-	WasOnHold           bool          // ExtractOlder leaves it alone.
+	WasOnHold           bool          // An operator has released it.
 	CanWaitAtNode       bool          // Its own options do not rule out a prefetch.
 }
 
@@ -344,23 +344,6 @@ func (m *Machine) Extract(selects func(*Kind) bool) (all []identity.UUID) {
 		first := len(all)
 		all = m.appendIDs(all, l.ready, l.parked)
 		for _, id := range all[first:] {
-			m.remove(l, id)
-		}
-	}
-	return all
-}
-
-// ExtractOlder removes and returns the runs that have waited for a worker since before the timestamp in limit. Keys
-// begin with a timestamp, so they compare by time.
-func (m *Machine) ExtractOlder(limit identity.UUID) (all []identity.UUID) {
-	for _, l := range m.lanes {
-		// These runs did not spend their time waiting for a worker.
-		if l.IsOnHold || l.IsNotDue || l.WasOnHold {
-			continue
-		}
-		for l.len() > 0 && compare(l.waitingSince(), limit) < 0 {
-			id := m.idOf(l.oldest())
-			all = append(all, id)
 			m.remove(l, id)
 		}
 	}

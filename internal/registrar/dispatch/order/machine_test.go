@@ -173,10 +173,6 @@ func TestMachine_O1_O2_O3_O4_agreesWithAModel(t *testing.T) {
 				t.Fatalf("seed %d, step %d: counts %+v and %+v, want %d waiting and %d working", seed, step, a, b, len(m.waiting), len(m.working))
 			}
 		}
-		machine.ExtractOlder(id(1 << 30))
-		if got := machine.Counts()["a"].Total(); got.Waiting != got.OnHold {
-			t.Fatalf("seed %d: after all runs have expired, the count is %+v", seed, got)
-		}
 		machine.Extract(func(*Kind) bool { return true })
 		for id := range m.working {
 			machine.End(id)
@@ -256,8 +252,7 @@ func TestMachine_removesOnlyTheRunsThatAreMeant(t *testing.T) {
 		t.Error("RemoveHeld takes a run that is not on hold, or leaves one that is")
 	}
 	wantIDs(t, "the runs of the batch", m.Extract(func(k *Kind) bool { return k.Batch == id(1) }), 2)
-	wantIDs(t, "the runs that have waited too long for a worker", m.ExtractOlder(id(9)), 1)
-	wantIDs(t, "the waiting runs", m.listAll(), 4, 5, 6)
+	wantIDs(t, "the waiting runs", m.listAll(), 1, 4, 5, 6)
 }
 
 // A million runs may wait.
