@@ -20,6 +20,7 @@ func trackerIn(ctx context.Context, watcher *Tracker) *Tracker {
 	}
 	report := func(p journal.Progress) { a.Report(attempt.Progress{Done: p.Done, Total: p.Total, Text: p.Text}) }
 	t := &Tracker{attempt: Attempt{Number: a.Number, Retries: a.Retries, Tick: a.Tick, OnProgress: report}}
+	t.attempt.MayMove, t.attempt.IsStrict = a.MayMove, a.IsStrict
 	if a.After != nil {
 		t.attempt.After, t.attempt.Awaited = worker.After(*a.After), a.Awaited
 	}

@@ -17,6 +17,9 @@ type Attempt struct {
 	After   *After         // Nil unless the run has waited for other work.
 	Report  func(Progress) // It does not block.
 
+	// MayMove says that a mismatch returns the run to the queue, and IsStrict that it has a deploy wait.
+	MayMove, IsStrict bool
+
 	Awaited   *Awaited // Nil if After is.
 	ReadAfter ReadAfter
 	Decode    func(result []byte, into any) error // For what ReadAfter returns. Workers do not link the decoder of actors.
