@@ -239,7 +239,7 @@ func eachSkipsSuccesses(u *user) {
 	u.write("list", "new\nhang\nb\nfail\na\na\n")
 	u.equal(u.exits(0, `4 succeeded, 2 skipped`, "", args...), "new\nhang\nfail\na\n")
 	u.equal(u.read("tandem/batches/*/fail_*"), "fail\n")
-	u.equal(u.exits(0, `0 succeeded, 6 skipped`, "", args...), "")
+	u.equal(u.exits(1, `(?s)nothing was run: 6 jobs.*--again`, "", args...), "")
 	u.exits(0, `: 6 succeeded\n`, "", append(args, "{}", "changed")...)
 	u.exits(0, `: 6 succeeded\n`, "", slices.Insert(args, 2, "--again")...)
 }

@@ -135,15 +135,16 @@ func TestLongBatches_loseNothing(t *testing.T) {
 			`echo 1 >list; $node exec sh --each list --results r -- 'echo out$0' >/dev/full; rm r/*.out; each --results r -- 'echo out$0'`,
 			`its log is gone\nout1\n.*status 0\n$`,
 		},
-		"B3 the id of a batch that is done": {
-			`echo 1 >list; for i in 1 2 3; do $node wait $($node exec sh --each list -d -- : 2>/dev/null) && echo ok; done`, `^ok\nok\nok\n$`,
+		"B8 a batch that is done has no id to wait for": {
+			`echo 1 >list; for flag in -d -d --again; do id=$($node exec sh --each list -d $flag -- : 2>/dev/null) && $node wait $id; echo status $?; done`,
+			`^status 0\nstatus 1\nstatus 0\n$`,
 		},
 		"B2 an output that was held back is printed by the next command": {
 			`seq 3 >list; job="[ \$0 != 1 ] || [ -e $S/go ] || exec sleep 100; echo \$0"
 			$node exec sh --each list -k --results r -- "$job" &
 			until [ "$(grep -cs ok r/progress-v1)" = 2 ]; do sleep 0.02; done; kill -9 $!; wait $! 2>/dev/null; touch $S/go
 			for flag in -k -k --print-skipped; do each -k $flag --results r -- "$job"; done`,
-			`^1\n2\n3\n3 jobs in \S+ 1 succeeded, 2 skipped.*status 0\n3 jobs .*output of 3 jobs is not printed again; --print-skipped.*status 0\n1\n2\n3\n3 jobs`,
+			`^1\n2\n3\n3 jobs in \S+ 1 succeeded, 2 skipped.*status 0\nerror: nothing was run: 3 jobs .*--print-skipped.*status 1\n1\n2\n3\n3 jobs`,
 		},
 		"B2 so is one that could not be printed": {
 			`seq 2 >list; $node exec sh --each list -k -- 'echo $0' >/dev/full; each -k -- 'echo $0'`,
@@ -167,7 +168,7 @@ func TestLongBatches_loseNothing(t *testing.T) {
 		},
 		"B4 --again forgets only its own lines": {
 			`seq 3 >list; each -- :; echo 2 >list; each --again -- :; seq 3 >list; each -- :`,
-			`3 succeeded.*: 1 succeeded\n.*0 succeeded, 3 skipped`,
+			`3 succeeded.*: 1 succeeded\n.*nothing was run: 3 jobs`,
 		},
 		"B5 what cannot work is refused before the first job": {
 			`touch a; printf 'a\nb\nc\n' >list

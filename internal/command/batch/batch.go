@@ -10,6 +10,7 @@
 //	B5 What can never work is refused before the first job.
 //	B6 The runs of one group are queued in the order of the list.
 //	B7 A job whose start was interrupted is queued again if it has no run, and never gets two.
+//	B8 A command that has nothing left to run, await or print fails, unless sent files show that nothing has changed.
 package batch
 
 import (

@@ -41,6 +41,8 @@ type runner struct {
 
 	queuing map[string]bool // The groups for which a run is being queued.
 
+	isIncomplete bool // With Detach, an earlier command has stopped before it had queued all jobs of the list's batch.
+
 	order   []int // The indexes in todo of the jobs that have not been tried.
 	retries []int // The indexes of jobs that were refused, in order.
 
@@ -110,6 +112,9 @@ func (r *runner) run(ctx context.Context) (cli.Code, error) {
 		return cli.OK, err
 	}
 	defer stopAdding()
+	if err := r.checkWorkLeft(); err != nil {
+		return cli.OK, err
+	}
 	stopping, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r.cancel = cancel

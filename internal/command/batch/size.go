@@ -70,8 +70,8 @@ func (r *runner) findSize(ctx context.Context) (queue.Size, error) {
 	}
 	has, lacks := r.jobsIn(id, before.Total)
 	isWholeList := has >= before.Total
-	wasInterrupted := before.Missing > 0 && before.Counts.Canceled == 0
-	if wasInterrupted && isWholeList && len(r.openBatches) == 0 {
+	r.isIncomplete = before.Missing > 0 && before.Counts.Canceled == 0
+	if r.isIncomplete && isWholeList && len(r.openBatches) == 0 {
 		r.id = id
 	}
 	if r.id != id {

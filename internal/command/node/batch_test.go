@@ -51,7 +51,7 @@ func inBothWays(t *testing.T, test func(u *batchUser)) {
 	})
 	r := testkit.Receive(t, "the registrar", ready)
 	config, gateway := filepath.Join(t.TempDir(), "node.yaml"), fmt.Sprint("127.0.0.1:", testkit.FreePort(t))
-	if err := os.WriteFile(config, []byte("pools: {sh: {command: [sh, -c], protocol: lines, workers: 8, accept: {env: [KEY]}}}"), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte("pools: {sh: {command: [sh, -c], protocol: lines, workers: 8, accept: {env: [KEY]}}, other: {command: [sh, -c], protocol: lines}}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	background(func(ctx context.Context) {
@@ -147,8 +147,10 @@ func TestBatch_isFoundByItsLabelAndRepeated(t *testing.T) {
 		u.expect(0, "queued 0 runs", "batch retry decade --env KEY=2")
 		u.expect(0, "queued 0 runs again; repeated before: 1", "failures retry --env KEY=2 --by "+own.By)
 		u.expect(0, "do not count: 1\n2 runs: 2 ok", "wait "+id)
-		u.each("2 skipped", "-d --label decade --env KEY=1", script, "a", "b")
+		again := []string{"--each", filepath.Join(u.dir, "list"), "--results", filepath.Join(u.dir, "results"), "--", script, u.dir, "{}"}
+		u.expect(cli.Failed, "^[^\n]*nothing was run: 2 jobs.*--again.* batch "+id, "exec sh -d --label decade --env KEY=1", again...)
 		u.each("a 1b 2", "-k --env KEY=1", script, "a", "b")
+		u.expect(cli.Failed, "nothing was run: 2 jobs.*--again.*--print-skipped", "exec sh -k --env KEY=1", again...)
 		u.expect(0, "released runs: 0", "queue release --batch "+id)
 	})
 }
