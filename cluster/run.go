@@ -143,6 +143,9 @@ func (r *Run[Ret]) Tree(ctx context.Context) ([]RunInfo, error) {
 // Cancel returns nil when all that work has ended, and may be repeated. If a node that has some of it stays silent, the
 // error matches [ErrUnreachable], and the servers keep the cancel for that node. At the deadline of ctx, Cancel returns an
 // error, and a cancel that has reached a server goes on there. So does a handler's cancel of its own run, which ends ctx.
+//
+// If a Go handler does not return within its grace period, the error is a [*TooSlow]. Its run stays open, and keeps its
+// unique text and its group, until the handler returns or its process ends.
 func (r *Run[Ret]) Cancel(ctx context.Context, cause error) error {
 	_, err := r.request(ctx, runapi.Cancel).withCause(cause).send(ctx)
 	return err

@@ -136,11 +136,11 @@ func TestOutcome_R19_handlerThatIgnoresItsCancelIsNamed(t *testing.T) {
 		}))
 		run := s.queue(grind, 0, cluster.RunOptions{})
 		time.Sleep(5 * time.Second)
-		s.must(run.Cancel(cluster.OnBehalfOf(s.Context(), "omar"), nil))
+		s.wantTooSlow(run.Cancel(cluster.OnBehalfOf(s.Context(), "omar"), nil))
+		time.Sleep(time.Minute)
 		if info := s.wantState("canceled", run); info.Canceller.Name != "go/omar" || !strings.Contains(info.Reason, "was abandoned") {
 			s.Errorf("the run is %+v", info)
 		}
-		time.Sleep(time.Minute)
 	})
 }
 

@@ -169,8 +169,9 @@ func TestWithLimit_countsAnAbandonedHandler(t *testing.T) {
 		first := s.queue(grind, 30, cluster.RunOptions{Timeout: time.Second})
 		second := s.queue(grind, 1, cluster.RunOptions{})
 		time.Sleep(20 * time.Second)
-		s.wantState("deadline", first)
+		s.wantState("running", first)
 		s.wantResult(1, second)
+		s.wantState("deadline", first)
 		s.wantWork(2, 1)
 	})
 }

@@ -118,7 +118,7 @@ func (g *Gateway) cancelOwner(ctx context.Context, in *cancelOwnerInput) (*cance
 		out.Body.Stopped = describeAll(stopped)
 	}
 	switch {
-	case errors.Is(err, context.DeadlineExceeded): // The work is canceled, but still cleans up.
+	case runs.IsEnding(err): // The work is canceled, but still cleans up.
 		out.Status, out.Body.Ending = http.StatusAccepted, true
 	case err != nil:
 		for _, j := range g.jobs.List() { // The work of this gateway needs no registrar.

@@ -188,6 +188,10 @@ func problemOfSilence(err error) error {
 // problemOfStop returns the problem for the result of a cancel of id by by, or nil.
 func problemOfStop(id string, by identity.ActorID, stopped runs.Stopped, err error) error {
 	switch {
+	case err == nil && stopped.Overdue != nil:
+		p := lookup.ProblemOfOverdue(stopped.Overdue)
+		p.Canceller = by.String()
+		return p
 	case err == nil && stopped.IsEnding:
 		p := web.Problemf(http.StatusGatewayTimeout, "deadline", "%s %v is canceled, but has not ended yet", stopped.Kind, stopped.ID)
 		p.Canceller = by.String()

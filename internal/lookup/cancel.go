@@ -122,7 +122,7 @@ func (c *Cancel) Do(ctx context.Context, n *cluster.Node) (goOn int, err error) 
 		return stopped.GoOn, nil
 	case c.Owner != "":
 		stopped, err := runs.Client{Node: n, Kill: c.Kill}.StopOwner(ctx, c.Owner, c.Reason)
-		if errors.Is(err, context.DeadlineExceeded) && len(stopped) > 0 {
+		if errors.Is(err, context.DeadlineExceeded) && len(stopped) > 0 || errors.As(err, new(*runs.OverdueError)) {
 			return 0, ErrEnding
 		}
 		return 0, err

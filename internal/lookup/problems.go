@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -109,6 +110,9 @@ func (r Route) Problem(err error) *web.Problem {
 	if p, ok := errors.AsType[*web.Problem](err); ok {
 		return p
 	}
+	if overdue, ok := errors.AsType[*runs.OverdueError](err); ok {
+		return ProblemOfOverdue(overdue)
+	}
 	for _, row := range &problems {
 		if row.routes&r != 0 && row.fits(err) {
 			hint := row.hint
@@ -119,6 +123,19 @@ func (r Route) Problem(err error) *web.Problem {
 		}
 	}
 	return nil
+}
+
+// ProblemOfOverdue returns the problem for a cancel that a Go handler ignores.
+func ProblemOfOverdue(e *runs.OverdueError) *web.Problem {
+	p := web.Problemf(http.StatusGatewayTimeout, "deadline", "%v", e).WithHint(runs.HintOverdue)
+	p.ErrorType, p.Grace = e.Slow.ErrorType(), e.Slow.Grace
+	p.Source = e.Slow.Actor.String()
+	return p
+}
+
+// IsOverdue reports whether p is from [ProblemOfOverdue].
+func IsOverdue(p *web.Problem) bool {
+	return p.Status == http.StatusGatewayTimeout && p.ErrorType == new(cluster.TooSlow).ErrorType()
 }
 
 // The exit codes of commands, as "tandem help exit-codes" lists them.

@@ -58,6 +58,7 @@ type Side struct {
 	in         [numSorts]neighbors // Its position in each [List].
 	grace      atomic.Int64        // How long the child may take to end, if longer than CancelGrace.
 	holdsActor atomic.Bool         // The context only keeps an actor alive.
+	onlyWaits  atomic.Bool         // The context only waits for something that may never come.
 	decoding   atomic.Bool         // A goroutine is decoding an error that the peer has sent.
 
 	mu   *sync.Mutex // Guards what follows. Nothing waits while holding it.
@@ -134,6 +135,14 @@ func (s *Side) HoldActor() { s.holdsActor.Store(true) }
 
 // HoldsActor reports whether HoldActor was called.
 func (s *Side) HoldsActor() bool { return s.holdsActor.Load() }
+
+// MarkWaiting says that the context does no more work, so that a drain does not wait for it.
+func (s *Side) MarkWaiting() { s.onlyWaits.Store(true) }
+
+// OnlyWaits reports whether the context waits for something that may never come.
+func (s *Side) OnlyWaits() bool {
+	return s.onlyWaits.Load() || s.Endpoint() == observe.WaitEndpoint || s.Endpoint() == observe.TopicEndpoint
+}
 
 // step calls decide with s.mu held and carries out the actions that it returns.
 func (s *Side) step(decide func(*actorcontext.Machine) actorcontext.Do) {

@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
-	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -160,7 +159,7 @@ func (l *Link) working() (contexts int) {
 		if isCounted := !s.IsLocal() || s.Which() == actorcontext.Child; !isCounted {
 			continue
 		}
-		if s.Endpoint() == observe.WaitEndpoint || s.Endpoint() == observe.TopicEndpoint { // They only wait, without an end.
+		if s.OnlyWaits() {
 			continue
 		}
 		// A context that only keeps an actor alive is skipped on the owner's side and in an actor's own process. On

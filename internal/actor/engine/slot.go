@@ -25,7 +25,7 @@ var errLeaseEnded = errors.New("the lease of its run has ended")
 // It is free again when the handler has returned, or when it is closed before the handler has begun.
 type Slot struct {
 	table      *SlotTable
-	changed    chan struct{} // Signals that report must be sent. A local slot has it only if it must wait for its grant.
+	changed    chan struct{} // Signals that report must be sent. A local slot has it only for a wait.
 	progressed chan struct{} // The same if only its progress is new. Nil for a local slot.
 
 	taking context.Context // Nil unless it is a [localSlot].
@@ -39,7 +39,8 @@ type Slot struct {
 	lease    *time.Timer
 	report   goworker.Report
 	isClosed bool
-	boundAt  time.Time // Zero if it was granted by then.
+	stream   *driver.Child // The side on which Serve runs, or nil.
+	boundAt  time.Time     // Zero if it was granted by then.
 
 	// Only a local slot has these.
 	follower goworker.Follower // It is set before the call arrives.
@@ -57,7 +58,9 @@ func (s *Slot) grant() (wantsMore bool) {
 func (s *Slot) Serve(ctx context.Context, send func(goworker.Report) error) error {
 	n := s.table.node
 	var actorEnds <-chan struct{}
+	stream := driver.Running(ctx)
 	s.change(func() {
+		s.stream = stream
 		if s.lane != nil {
 			actorEnds = s.key.actor.Canceled()
 		}
@@ -120,6 +123,9 @@ func (s *Slot) Apply(o goworker.Order) {
 		}
 		if o.Revoke {
 			s.revoke()
+		}
+		if o.IsOverdue && s.stream != nil {
+			s.stream.MarkWaiting()
 		}
 	})
 }
@@ -305,6 +311,9 @@ func (c *runContext) begin() (refusal error) {
 	if s.report.IsRevoked || !s.report.IsGranted {
 		return fault.ErrDraining
 	}
+	if err := s.table.exclude(s.attempt); err != nil {
+		return err
+	}
 	c.began = time.Now()
 	s.call.Began(c.began, s.attempt.Due)
 	if timeout := s.attempt.Timeout; timeout > 0 {
@@ -361,5 +370,6 @@ func (c *runContext) end(err error) {
 		s.report.SetFacts(facts, stop)
 		s.stopLease()
 		s.table.leave(s)
+		s.table.readmit(s.attempt)
 	})
 }

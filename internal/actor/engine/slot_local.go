@@ -111,6 +111,25 @@ func (s localSlot) Await(ctx context.Context) error {
 // Revoke implements [goworker.Slot].
 func (s localSlot) Revoke() { s.change(s.revoke) }
 
+// AwaitReturn implements [goworker.Slot].
+func (s localSlot) AwaitReturn(ctx context.Context) bool {
+	changed := make(chan struct{}, 1)
+	s.change(func() {
+		s.changed = changed
+		s.revoke()
+	})
+	for {
+		if now := s.Report(); now.HasEnded || !now.HasBegun {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
 // Finish implements [goworker.Slot].
 func (s localSlot) Finish(context.Context) goworker.Report {
 	s.Close()

@@ -19,6 +19,7 @@ import (
 // that these declare. It is called before Listen.
 func (n *Node) ServeRuns(realm, owner string, endpoints []driver.Endpoint) {
 	n.monitor.actor.endpoints = append(n.monitor.actor.endpoints, endpoints...)
+	n.monitor.actor.endpoints = append(n.monitor.actor.endpoints, driver.Endpoint{Name: goworker.HandlerEndpoint, Func: n.serveHandler})
 	n.declarer = &declarer{node: n, realm: realm, owner: owner, turn: make(chan struct{}, 1)}
 }
 
@@ -134,6 +135,8 @@ type SlotTable struct {
 	expected map[callKey]*Slot // The slots whose calls have yet to arrive.
 
 	claimed map[identity.UUID]*Slot // The open slots whose calls have arrived, by run.
+
+	excluded map[exclusion]bool // Those of the handlers that run.
 }
 
 // A callKey identifies the call of a run.

@@ -94,9 +94,11 @@ func (c viaGateway) CancelID(ctx context.Context, id string, why api.Why) (runs.
 	ctx, stop := context.WithTimeout(ctx, CancelTimeout)
 	defer stop()
 	answer, err := c.gw.CancelRun(ctx, id, why)
-	switch {
+	switch p, isProblem := errors.AsType[*web.Problem](err); {
 	case err == nil:
 		return answer.Result(), nil
+	case isProblem && lookup.IsOverdue(p): // No kill ends a goroutine.
+		err = cli.Errorf(cli.Timeout, p.Hint, "%s", p.Detail)
 	case gateway.IsEnding(err):
 		err = cli.Errorf(cli.Timeout, hintKill, "%s is canceled, but has not ended yet", id)
 	case errors.Is(err, context.DeadlineExceeded): // A gateway answers only when the work has ended.

@@ -5,6 +5,7 @@ package backend
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -13,6 +14,7 @@ import (
 
 	"go.opentelemetry.io/otel/propagation"
 
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
@@ -126,6 +128,9 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 		return runapi.Answer{Result: page}, err
 	case runapi.Cancel:
 		_, err := t.gw.CancelRun(ctx, t.Run.String(), api.Why{Reason: t.Reason, Kill: t.Kill, Tree: true, Chain: t.IsChain})
+		if p, ok := errors.AsType[*web.Problem](err); ok && p.ErrorType == new(fault.TooSlow).ErrorType() {
+			return runapi.Answer{Failure: &runapi.Failure{Kind: runapi.TooSlow, Text: p.Grace, Source: parseActor(p.Source)}}, nil
+		}
 		return runapi.Answer{}, err
 	default:
 		return runapi.Fail(runapi.Misuse, "this release does not know the request %.40q: upgrade the servers", t.Op), nil

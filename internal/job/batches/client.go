@@ -170,6 +170,9 @@ func cancelEach(ctx context.Context, client runs.Client, s Selection, reason str
 				if err == nil && !stopped.HadEnded {
 					canceled.Add(1)
 				}
+				if stopped.Overdue != nil {
+					return stopped.Overdue
+				}
 				return err
 			})
 		}

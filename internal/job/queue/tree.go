@@ -35,6 +35,9 @@ type TreeState struct {
 	Descendants int  `cbor:"1,keyasint,omitempty"`
 	IsRootOpen  bool `cbor:"2,keyasint,omitempty"` // False if the root is no run.
 	Unknown     int  `cbor:"3,keyasint,omitempty"` // Those whose nodes are silent, including the root.
+	// Overdue counts the descendants on other nodes for which [IsOverdue] holds, and OverdueRun is one of them.
+	Overdue    int           `cbor:"4,keyasint,omitempty"`
+	OverdueRun identity.UUID `cbor:"5,keyasint,omitzero"`
 }
 
 // Tree returns the state of a tree. After a cancel, none of its runs waits, and canceled counts the descendants that

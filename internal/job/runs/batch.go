@@ -112,7 +112,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: wave}
 	awaitQueue := c.beginQueueCancel(ctx, request.forRegistrars())
 	var nodes []identity.NodeID
-	var queueErr error
+	var queueErr, overdue error
 	var tally queue.Answer // Of all answers, also those of nodes.
 	silent := make(map[identity.NodeID]bool)
 	// Runs begin while others are canceled, so the rounds go on until one finds nothing new. The first reads only one
@@ -134,7 +134,9 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		}
 		// Ask each node once in this round, unless it has already failed to answer. The order does not matter.
 		nodes = slices.DeleteFunc(oldestFirst(nodes), func(n identity.NodeID) bool { return silent[n] })
-		tally.Add(c.cancelBatchOn(ctx, nodes, request, silent))
+		var atNodes queue.Answer
+		atNodes, overdue = c.cancelBatchOn(ctx, nodes, request, silent)
+		tally.Add(atNodes)
 		if round == 0 {
 			var stored queue.Answer
 			stored, queueErr = awaitQueue()
@@ -176,7 +178,7 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 			return canceled, kept
 		}
 	}
-	return canceled, cmp.Or(context.Cause(ctx), err)
+	return canceled, cmp.Or(context.Cause(ctx), err, overdue)
 }
 
 // hasLeftovers reports whether list still has queued runs, so that the cancel of their batch needs another round. Runs
@@ -188,8 +190,8 @@ func hasLeftovers(list *journal.RunList, silent map[identity.NodeID]bool) bool {
 
 // cancelBatchOn sends request to the run managers of all nodes at once, and returns what they have canceled. It
 // adds the nodes that fail to silent.
-func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, silent map[identity.NodeID]bool) (sum queue.Answer) {
-	var mu sync.Mutex // Guards sum and silent.
+func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, silent map[identity.NodeID]bool) (sum queue.Answer, overdue error) {
+	var mu sync.Mutex // Guards silent and the results.
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
@@ -203,11 +205,14 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 			mu.Lock()
 			defer mu.Unlock()
 			sum.Add(queue.Answer{Count: answer.Runs, Ended: answer.Queued})
+			if answer.Overdue != nil {
+				overdue = answer.Overdue
+			}
 			if err != nil && !manager.Refused(err, cluster.ErrNotFound) { // A node without a manager has no runs.
 				silent[node] = true
 			}
 		})
 	}
 	wg.Wait()
-	return sum
+	return sum, overdue
 }

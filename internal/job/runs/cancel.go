@@ -57,6 +57,8 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 // If the node does not answer, the cancel is left with the registrars, which deliver it when the node is back. The
 // error is then a [*SilentError].
 //
+// If a Go handler outlasts its grace period, the run stays open, and the error is an [*OverdueError].
+//
 // A run that is over stays as it is. But if it only counts as lost, as after a restore from a backup, its work may go
 // on, and the error matches [cluster.ErrUnreachable].
 func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
@@ -95,6 +97,9 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 	if err == nil {
 		// If the node could not store the end, pass it to the registrars.
 		return c.confirmEnd(ctx, now), nil
+	}
+	if errors.As(err, new(*OverdueError)) {
+		return run, err
 	}
 	deliverLater := func() error {
 		return c.cancelLater(ctx, what, request.forRegistrars(), run.Node)
@@ -162,9 +167,9 @@ func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellat
 	case manager.Refused(err, cluster.ErrBusy):
 		return Client{Node: c.Node, Kill: request.Kill}.cancelWork(ctx, run, request.Reason)
 	case errors.As(err, new(*cluster.LinkLost)): // Its node may have stalled, and be back soon.
-		return CancelRun.Call(ctx, manager, request)
+		now, err = CancelRun.Call(ctx, manager, request)
 	}
-	return now, err
+	return now, asOverdue(run.ID, err)
 }
 
 // cancelWork cancels the work of run by its id, and polls until its attempt is over. Unlike a call of the manager, this
@@ -174,8 +179,12 @@ func (c Client) cancelWork(ctx context.Context, run journal.Run, reason string) 
 		return run, err
 	}
 	for { // The manager learns of the end a moment after the work's node.
-		if now, err := c.Find(ctx, run.ID.String()); err != nil || hasLeftWork(&run, &now) {
+		now, err := c.Find(ctx, run.ID.String())
+		if err != nil || hasLeftWork(&run, &now) {
 			return now, err
+		}
+		if queue.IsOverdue(&now) {
+			return now, &OverdueError{now.ID, cluster.TooSlow{Actor: now.Actor}}
 		}
 		if sleep.For(ctx, findPause) != nil {
 			return run, context.Cause(ctx)

@@ -2,6 +2,7 @@ package runs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -34,6 +35,9 @@ func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Can
 	if s.Run != (identity.UUID{}) {
 		// A stub that looks like a run in the registrars' queue is enough: the dispatcher answers with the real state.
 		_, err := c.CancelAs(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
+		if errors.As(err, new(*OverdueError)) { // The cancel has arrived.
+			return nil
+		}
 		return err
 	}
 	ctx, end := c.beginAs(ctx, request, telemetry.ScopeOwner)
@@ -82,7 +86,7 @@ func (c Client) cancelAssigned(ctx context.Context, owner string, request Cancel
 		// Stored says that the run was queued at the registrars.
 		if run.Stored && !IsInQueue(&run) {
 			request.ID = run.ID
-			if _, err := c.CancelAs(ctx, run, request); err != nil {
+			if _, err := c.CancelAs(ctx, run, request); err != nil && !errors.As(err, new(*OverdueError)) {
 				return ids, err
 			}
 			ids = append(ids, run.ID)

@@ -61,7 +61,7 @@ func (c Client) cancelLater(ctx context.Context, what string, cancel queue.Cance
 
 // StopOwner cancels all work of owner, waits for its end, and returns what it has stopped. Queued runs are canceled
 // first, so that they do not take the freed workers. For nodes that do not answer, the cancel is left with the
-// registrars, and the error is a [*SilentError].
+// registrars, and the error is a [*SilentError]. It is an [*OverdueError] if a Go handler goes on.
 func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {
 	if identity.CheckName(owner) != nil {
 		// The node rejects the invalid name with the proper error, and cancels nothing.
@@ -96,7 +96,10 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	if errors.As(silentErr, new(*SilentError)) {
 		return stopped, silentErr
 	}
-	return stopped, cmp.Or(err, silentErr)
+	if err = cmp.Or(err, silentErr); err != nil {
+		return stopped, err
+	}
+	return stopped, c.cancelOverdue(ctx, owner, reason, stopped)
 }
 
 // countRecalled adds the prefetched runs to the answer a that its cancel has ended since, unless stopped has them.

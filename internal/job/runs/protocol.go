@@ -196,4 +196,5 @@ type BatchCanceled struct {
 	Runs     int             // How many runs were canceled.
 	Queued   []identity.UUID `cbor:",omitempty"` // Those of them that came from the queue. A node that cannot prefetch omits them.
 	Unstored []journal.Run   `cbor:",omitempty"` // The ends that the node could not store.
+	Overdue  *OverdueError   `cbor:",omitempty"` // One of the runs that have not ended all the same.
 }

@@ -266,6 +266,9 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	}
 	request := Cancellation{ID: run.ID, Reason: o.Reason, Kill: c.Kill}
 	now, err := c.CancelAs(ctx, run, request)
+	if overdue, ok := errors.AsType[*OverdueError](err); ok {
+		return Stopped{Work: Work{Kind: KindRun, ID: run.ID}, Run: now, IsEnding: true, Overdue: overdue}, nil
+	}
 	// After a SilentError, the cancel was already left with the registrars.
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(err, new(*SilentError)) {
 		if IsInQueue(&now) {
@@ -335,6 +338,9 @@ func (c Client) stopBatch(ctx context.Context, o *Order, m meaning) (Stopped, er
 		more, err = c.CancelBatch(ctx, id, o.Owner, o.Reason)
 		canceled += more
 	}
+	if overdue, ok := errors.AsType[*OverdueError](err); ok {
+		return Stopped{Work: Work{Kind: KindBatch, ID: id}, Run: *m.batch, Runs: canceled, IsEnding: true, Overdue: overdue}, nil
+	}
 	if errors.Is(err, context.DeadlineExceeded) { // Nodes answer only when their runs have ended.
 		err = markUnreachable(fmt.Errorf("not all runs of batch %s are known to have ended: %w", journal.Short(id), err))
 	}
@@ -402,6 +408,8 @@ type Stopped struct {
 	HadEnded bool        // The run or the batch has ended without this cancel.
 	IsEnding bool        // The work is canceled, and has not ended yet.
 
+	Overdue *OverdueError // With IsEnding, a run that is still open because of its Go handler, or nil.
+
 	Descendants int // How many of them an order with Tree has canceled.
 	GoOn        int // How many go on after another order, as far as that is known.
 }
@@ -426,6 +434,9 @@ func (s Stopped) String() string {
 // describe says what was stopped and how it has ended, without its descendants. A context is one call of an actor's
 // endpoint, and Opener is the caller.
 func (s Stopped) describe() string {
+	if s.Overdue != nil {
+		return s.Overdue.Error()
+	}
 	id := journal.Short(s.ID)
 	switch s.Kind {
 	case KindActor:

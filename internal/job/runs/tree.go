@@ -138,7 +138,10 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 	}
 	// Without Cancel, the same request only counts the open runs.
 	tree.Cancel = nil
-	if err := c.awaitDescendants(ctx, tree); err != nil {
+	err = c.awaitDescendants(ctx, tree, o.Reason)
+	if overdue, ok := errors.AsType[*OverdueError](err); ok {
+		s.IsEnding, s.Overdue = true, cmp.Or(s.Overdue, overdue)
+	} else if err != nil {
 		return failed, incompleteCancelError(root.ID, err)
 	}
 	s.Descendants = canceled
@@ -221,8 +224,8 @@ func (c Client) stopRoot(ctx context.Context, o *Order, root Stopped) (Stopped, 
 }
 
 // awaitDescendants polls until all descendants in a canceled tree have ended. It fails early if only runs on silent
-// nodes remain, because these nodes may stay away for long.
-func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree) error {
+// nodes remain, because these nodes may stay away for long. The same holds for overdue runs, with an [*OverdueError].
+func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree, reason string) error {
 	for pause := treePause; ; pause = min(2*pause, silentPause) {
 		switch state, _, err := c.queueClient().Tree(ctx, tree); {
 		case err != nil, state.Descendants == 0:
@@ -231,6 +234,10 @@ func (c Client) awaitDescendants(ctx context.Context, tree queue.Tree) error {
 		case state.Unknown >= state.Descendants:
 			const text = "the nodes of %d of them do not answer%s; the cancel is kept, and takes effect when these nodes are back"
 			return &refusalError{fmt.Sprintf(text, state.Descendants, c.nameSilentNode(ctx, &tree)), cluster.ErrUnreachable}
+		case state.Overdue > 0 && state.Overdue+state.Unknown >= state.Descendants:
+			if err := c.checkOverdue(grant.Everywhere(ctx), state.OverdueRun, reason); err != nil {
+				return err
+			}
 		}
 		done := c.watch.awaitOther()
 		err := sleep.For(ctx, pause)

@@ -33,6 +33,7 @@ type Problem struct { //nolint:errname // The word of the RFC.
 	Reason    string   `json:"reason,omitempty" doc:"Why the work was canceled."`
 	Source    string   `json:"source,omitempty" doc:"Whose failure it is: name@node of an actor."`
 	ErrorType string   `json:"error_type,omitempty" doc:"Type of the error at its source."`
+	Grace     string   `json:"grace,omitempty" doc:"With the error_type too_slow: how long the handler of source has had to end after its cancel."`
 	Rejected  bool     `json:"rejected,omitempty" doc:"With the code failed: a Go actor has rejected the argument, so the fault is the caller's."`
 	Stack     string   `json:"stack,omitempty" doc:"The stack trace of a failure. For canceled work, where it was: its stack trace, or the end of its standard error."`
 	Link      string   `json:"link,omitempty" doc:"The page of the failed or canceled work in the dashboard, if its address is known."`

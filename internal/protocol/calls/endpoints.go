@@ -40,6 +40,7 @@ var ownEndpoints = [...]struct {
 	{"actor:topic", Internal | Quiet},
 	{"actor:describe", Internal | Quiet},
 	{"actor:slot", Internal | Quiet},
+	{"actor:handler", Internal | Quiet},
 	{spread.Endpoint, Internal | Quiet},
 	{spread.BacklogEndpoint, Internal | Quiet},
 	{releasedName, Internal | Quiet},

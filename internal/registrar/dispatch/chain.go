@@ -342,6 +342,8 @@ func (s *queueState) describeChain(t *queue.Tree, roots []identity.UUID) (state 
 			state.Descendants++
 			if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); isSilent {
 				state.Unknown++
+			} else if queue.IsOverdue(&a.run) {
+				state.Overdue, state.OverdueRun = state.Overdue+1, id
 			}
 		}
 	}

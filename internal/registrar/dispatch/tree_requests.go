@@ -118,12 +118,16 @@ func (s *queueState) describeTree(t *queue.Tree, roots []identity.UUID, shared *
 	}
 	isRoot := func(id identity.UUID) bool { return slices.Contains(roots, id) }
 	for id, a := range s.assigned.all() {
-		if _, isSilent := s.detector.SilentFor(a.run.Node.UUID); !isSilent {
+		_, isSilent := s.detector.SilentFor(a.run.Node.UUID)
+		if !isSilent && !queue.IsOverdue(&a.run) {
 			continue
 		}
 		isOpenRoot := id == t.Root && state.IsRootOpen
-		if isOpenRoot || slices.ContainsFunc(s.ancestry.Ancestors(id, owner), isRoot) {
+		isDescendant := slices.ContainsFunc(s.ancestry.Ancestors(id, owner), isRoot)
+		if isSilent && (isOpenRoot || isDescendant) {
 			state.Unknown++
+		} else if isDescendant {
+			state.Overdue, state.OverdueRun = state.Overdue+1, id
 		}
 	}
 	return state

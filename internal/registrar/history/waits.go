@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -21,6 +23,7 @@ const waitsPause = 2 * time.Second
 // that the entry does not show are asked of the dispatcher. After a failure, it is not asked for waitsPause, so that a
 // long list does not time out on every page.
 func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
+	defer h.nameOverdue(runs)
 	var asked []*journal.Run
 	var waiters []queue.Waiter
 	now := time.Now()
@@ -56,6 +59,30 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 	for _, r := range asked {
 		if earlier, isUnkept := a.Unkept[r.ID]; isUnkept {
 			warnOfUnkept(r, earlier)
+		}
+	}
+}
+
+// nameOverdue makes each of runs that waits for an overdue run say so, because that wait may have no end.
+func (h *History) nameOverdue(runs []journal.Run) {
+	behind := make(map[identity.UUID][]*journal.Wait)
+	for i := range runs {
+		if w := runs[i].Waits; w != nil && w.Run != (identity.UUID{}) {
+			behind[w.Run] = append(behind[w.Run], w)
+		}
+	}
+	if len(behind) == 0 {
+		return
+	}
+	ctx, stop := context.WithTimeout(h.lifetime, shortWait)
+	defer stop()
+	ahead, _ := h.entries.Get(ctx, slices.Collect(maps.Keys(behind)), false) // The causes are right without this detail.
+	for _, e := range ahead {
+		if e == nil || e.Record == nil || !queue.IsOverdue(&e.Record.Run) {
+			continue
+		}
+		for _, w := range behind[e.ID()] {
+			w.Text += fmt.Sprintf("; that run was told to stop, but its handler on %v has not returned", e.Record.Run.Actor.Node)
 		}
 	}
 }

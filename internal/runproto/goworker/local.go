@@ -12,8 +12,8 @@ import (
 // ErrRevoked is the refusal of a run whose slot is revoked.
 var ErrRevoked = fmt.Errorf("%w: the actor or its node is stopping", fault.ErrDraining)
 
-// A Slot is the right to do one run, as its manager sees it. It is safe for concurrent use. Only Await and Finish block,
-// and one goroutine at a time calls them.
+// A Slot is the right to do one run, as its manager sees it. It is safe for concurrent use. Only Await, AwaitReturn and
+// Finish block, and one goroutine at a time calls them.
 type Slot interface {
 	// Use keeps Release from freeing the slot.
 	Use(run identity.UUID)
@@ -26,6 +26,9 @@ type Slot interface {
 	Await(ctx context.Context) error
 	// Revoke has the actor refuse the run, unless it has begun.
 	Revoke()
+	// AwaitReturn is for a slot whose call has ended. It waits until the handler has returned or cannot begin, and reports
+	// false if ctx is done or the actor's node is lost before. A drain of that node does not wait for it.
+	AwaitReturn(ctx context.Context) bool
 	// Finish gives up the slot, and returns its last state. A handler that still runs keeps its place in the lane.
 	Finish(ctx context.Context) Report
 	// Report returns the current state.

@@ -1,12 +1,13 @@
 // Package goworker is the protocol by which the endpoints of Go actors do runs.
 //
 // The work of a run is an ordinary call or task, which its manager opens under the id of the run. All else passes
-// through two endpoints that each node answers for its actors, in serveRuns of package cluster:
+// through endpoints that each node answers for its actors:
 //
 //   - [DescribeEndpoint] says what an actor declares.
 //   - [SlotEndpoint] holds one slot, which is the right to do one run. The actor's node grants it, because several
 //     managers may feed one actor. The manager then names the attempt, and makes the call. The node reports how far the
 //     handler is, until the manager closes its stream.
+//   - [HandlerEndpoint] tells a manager that has lost that stream whether the handler still runs.
 //
 // A manager on the actor's own node needs no such conversation. A [Counter] counts the free places for it, and each [Slot]
 // is plain state, without a goroutine or a timer.
@@ -30,6 +31,8 @@ const (
 	DescribeEndpoint = "actor:describe"
 	// SlotEndpoint is a task that takes an [Ask]. It reads each [Order], and sends a [Report] after a change.
 	SlotEndpoint = "actor:slot"
+	// HandlerEndpoint takes the 16 bytes of a run's id. Its result is empty unless a handler of that run has yet to return.
+	HandlerEndpoint = "actor:handler"
 )
 
 // A Description has the endpoints of an actor, by name. It is empty for a pool, and for an actor that has ended.
@@ -75,6 +78,8 @@ type Order struct {
 	Lease time.Duration
 	// Revoke refuses the run, unless it has begun.
 	Revoke bool
+	// IsOverdue says that the call has given up on the handler, so that the stream only waits for its return.
+	IsOverdue bool `cbor:",omitempty"`
 }
 
 // An Attempt names the call that uses a slot.
@@ -84,6 +89,8 @@ type Attempt struct {
 	Tick            time.Time `cbor:",omitzero"`
 	After           *attempt.After
 	Awaited         *attempt.Awaited `cbor:",omitempty"`
+	// No handler begins while another on its node has the same Run, or the same Owner and the same Unique or Group.
+	Owner, Unique, Group string
 	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.
 	Timeout time.Duration
 	// Due is since when the run has waited. It is not sent, because older nodes would refuse it.

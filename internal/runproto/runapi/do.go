@@ -117,6 +117,10 @@ func finalError(ctx context.Context, r *Request, f *Failure, mayHaveActed bool) 
 	case f.Kind == Canceled && r.isChildRun():
 		refusal := f.err(r)
 		return describe(refusal.Error()+effect(r, false)+hintCleanup, refusal)
+	case f.Kind == TooSlow && r.Op == Cancel:
+		const text = "the run %v is canceled, but has not ended: a handler in %v has not returned within %s; " +
+			"its run keeps its unique text and its group until it returns, or its process ends"
+		return describe(fmt.Sprintf(text, r.Run, f.Source, f.Text), f.err(r))
 	case f.Kind == TooSlow:
 		return errors.Join(context.Cause(ctx), f.err(r))
 	case mayHaveActed && r.Op == RemoveSchedule && f.Kind == NotFound: // An earlier try has removed it.

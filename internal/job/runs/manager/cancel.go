@@ -18,7 +18,7 @@ import (
 )
 
 // cancel cancels a run in the name of the caller, forbids a retry, and returns the run's state when its work has ended.
-// If the run went back to the queue instead, that state names no node.
+// If the run went back to the queue instead, that state names no node. If it is overdue, the error is a [*cluster.TooSlow].
 func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run, error) {
 	// The run may still be on its way from the dispatcher, so the lookup waits for a pending delivery.
 	r, err := m.findArriving(ctx, c.ID)
@@ -58,14 +58,21 @@ func (m *Manager) awaitCanceled(ctx context.Context, r *run, why *cluster.Cancel
 	if why.Kill && !errors.Is(context.Cause(r.ctx), why) {
 		m.kill(ctx, r, why)
 	}
-	// After a grace period, the node gives up on work that ignores the cancel. But a run whose end may let other work
-	// begin ends only when its work is really gone.
+	m.mu.Lock()
+	overdue := r.overdueSignal()
+	m.mu.Unlock()
 	select {
 	case <-r.done:
-		return r.awaitDecision(ctx)
+	case <-overdue:
+		select {
+		case <-r.done:
+		case <-time.After(overdueAfter): // The canceller may know that the handler has just returned.
+			return r.tooSlow
+		}
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	return r.awaitDecision(ctx)
 }
 
 // kill ends the work of r without time to clean up. r has been canceled before, so its ctx cannot carry the kill.
@@ -111,7 +118,13 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	m.mu.Unlock()
 	traced.end()
 	for r, why := range causes {
-		if err := m.awaitCanceled(ctx, r, why); err != nil {
+		if answer.Overdue != nil && m.isOverdue(r) {
+			continue
+		}
+		err := m.awaitCanceled(ctx, r, why)
+		if slow, ok := errors.AsType[*cluster.TooSlow](err); ok {
+			answer.Overdue = &runs.OverdueError{Run: r.id, Slow: *slow}
+		} else if err != nil {
 			return answer, err
 		}
 	}

@@ -34,6 +34,8 @@
 //	R20 A result that is too large for the history is offered to the queue until that has it,
 //	    and again at the stop, unless the run is private. It stays in memory until the first
 //	    answer, within a bound. At the stop, the notes get it unless the queue has no use for it.
+//	R21 A run whose Go handler ignores a stop stays open until the handler returns, or its
+//	    node is gone. The run and its cancels say so after the grace period.
 //
 // # Inside
 //
@@ -44,6 +46,7 @@
 // attach.go serves readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
 // goactor.go does the runs of Go endpoints. On this node, a counter has the free places for them (reserver_counter.go).
 // The node of any other actor grants each slot over a stream (slot.go).
+// overdue.go waits for a handler that ignores its stop.
 // entity.go finds or starts the entity of a queued run. mismatch.go returns a run that needs other code.
 // snooze.go prepares a run whose job wants to run again later. results.go saves the large results for which steps wait.
 //

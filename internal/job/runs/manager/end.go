@@ -211,7 +211,8 @@ const (
 // It returns the error to record. If a local pool ended the work after all, the cause of the run's cancel replaces a.err.
 func (m *Manager) awaitGone(r *run, a *answer) error {
 	err := a.err
-	if err == nil || !a.isLost() && a.abandoned(m.snapshot(r).Actor) == nil {
+	isLeft := a.abandoned(m.snapshot(r).Actor) != nil && (r.inGo == nil || a.isUnreturned) // Otherwise its slot has told.
+	if err == nil || !a.isLost() && !isLeft {
 		return err
 	}
 	// The actor is not a local pool, so only its own node can confirm the end.
@@ -235,7 +236,8 @@ func (m *Manager) stopAtActor(r *run) {
 		err := m.stopContexts(r)
 		isUncertain := errors.Is(err, cluster.ErrUnreachable)
 		// "Not found" proves the end only if all nodes answered the search.
-		if err == nil || errors.Is(err, cluster.ErrNotFound) && !isUncertain {
+		hasNoCall := err == nil || errors.Is(err, cluster.ErrNotFound) && !isUncertain
+		if hasNoCall && !m.mayHandlerRun(r, m.snapshot(r).Actor) {
 			return
 		}
 		if isUncertain && hasLease && time.Since(since) > lease+leaseMargin {

@@ -24,6 +24,7 @@ type answer struct {
 	hasResult    bool  // The actor has sent one. If err is set, too, the result is no JSON.
 	looksRefused bool  // Judged by err alone, nothing has run.
 	expired      error // The timeout or the lease at which the guard has ended the work, or nil.
+	isUnreturned bool  // The handler has outlasted its call, and nobody has seen it return.
 	isOverdue    bool  // The timeout has passed by the manager's clock.
 }
 
@@ -77,6 +78,8 @@ type facts struct {
 	mayRetry    bool // The dispatcher decides whether the end is final.
 	mayMove     bool // The dispatcher takes the run back after a mismatch, and nothing shows that it has worked.
 
+	isLocalHandler bool // The work is a Go handler in the process of the manager.
+
 	stop       error // Why the manager has first asked the work to end, or nil.
 	isNodeStop bool  // That was the stop of the manager's node.
 	isCanceled bool  // These three are the fields of the run.
@@ -93,6 +96,7 @@ func (m *Manager) outcomeOf(r *run, a answer) outcome {
 		stop: context.Cause(r.ctx), isCanceled: r.isCanceled, isReplaced: r.isReplaced, canceledBy: r.canceledBy,
 	}
 	f.isNodeStop = m.stopCause != nil && errors.Is(f.stop, m.stopCause)
+	f.isLocalHandler = r.inGo != nil && r.Run.Actor.Node == f.node.Node
 	// Input is not stored, and a value shows that a handler has worked after all.
 	f.mayMove = r.mayMove() && !f.hadInput && r.output.last <= runs.FramesBefore(&r.Run)
 	return decideOutcome(&f)

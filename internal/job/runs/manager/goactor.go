@@ -99,6 +99,9 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	}
 	a := m.work(r, p, spec)
 	f.stop()
+	if slow := a.abandoned(p.ID()); slow != nil {
+		a.isUnreturned = !m.awaitHandler(r, s, slow)
+	}
 	last := s.Finish(m.left)
 	a.Facts = last.Facts()
 	// A task that fails before it reports its start fails the request that waits for that. A queued run has none.
@@ -124,6 +127,7 @@ func (m *Manager) goAttempt(r *run, spec *job.Spec) *goworker.Attempt {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick, Due: r.due()}
+	a.Owner, a.Unique, a.Group = job.Owner(r.Run.By), r.Run.Unique, r.Run.Group
 	if after := r.after(); after != (worker.After{}) {
 		a.After, a.Awaited = new(attempt.After(after)), r.awaited()
 	}

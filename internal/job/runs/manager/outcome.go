@@ -31,6 +31,14 @@ const (
 // doneText begins the reason of a run whose work has succeeded, and that has failed all the same.
 const doneText = "its work was done, but the run failed afterwards: "
 
+// exitPause is how long the process of a node that has stopped gets to exit, with the handlers that it has abandoned.
+//
+// Limit (failures): Pause before the next attempt, if a node has stopped while a Go handler ignored its cancel: {}. The
+// attempts overlap if that process lives longer.
+const exitPause = 20 * time.Second
+
+var errUnreturned = errors.New("its handler has ignored a stop, and its node was lost before the handler returned")
+
 // An outcome says how an attempt has ended.
 type outcome struct {
 	event event // One of workEnded, workRefused and mismatched.
@@ -50,6 +58,7 @@ type outcome struct {
 func decideOutcome(f *facts) outcome {
 	o := outcome{event: workEnded, cause: f.cause(), end: f.end}
 	o.end.Run = f.run
+	o.end.Run.Reason = "" // An overdue run has one.
 	switch {
 	case f.IsMismatch && f.mayMove && f.stop == nil:
 		o.event = mismatched
@@ -61,6 +70,9 @@ func decideOutcome(f *facts) outcome {
 	o.noRetry = f.NoRetry
 	if f.HasFailed || f.Stop == nil && !f.IsLate {
 		o.retryIn = f.RetryIn
+	}
+	if f.isLocalHandler && errors.Is(o.cause, errAbandoned) {
+		o.retryIn = exitPause
 	}
 	if f.asksToSnooze() {
 		o.takeSnooze(f)
@@ -86,9 +98,11 @@ func (f *facts) cause() error {
 	// A handler that returns no error after its timeout may have stopped early.
 	case f.err == nil && !f.IsLate:
 		return nil
+	case f.isUnreturned:
+		return errUnreturned
 	// After an earlier cancel, the deadline has ended only the clean-up.
 	case f.expired != nil:
-		return cmp.Or(f.stop, f.expired)
+		return cmp.Or(f.stopAtActor(), f.stop, f.expired)
 	// Another actor may do the work, unless the run was canceled meanwhile.
 	case f.isRefusal() && !f.isCanceled:
 		return f.err
@@ -108,6 +122,18 @@ func (f *facts) cause() error {
 func (f *facts) isOwnCancel() bool {
 	c, _ := fault.Cancellation(f.sent)
 	return c != nil && c.Origin().Canceller.UUID == f.run.Actor.UUID
+}
+
+// stopAtActor returns the cancel that somebody has sent past the manager to a Go handler, which has then outlasted it, or nil.
+func (f *facts) stopAtActor() error {
+	c, _ := fault.Cancellation(f.Stop)
+	if c == nil || f.abandoned(f.run.Actor) == nil {
+		return nil
+	}
+	if by := c.Canceller.UUID; by == f.run.ID || by == f.run.Actor.Node.UUID { // That node cancels at the end of the lease.
+		return nil
+	}
+	return c
 }
 
 // firstStop returns the cancel, the timeout or the end of a lease that has reached the attempt first, or nil.
@@ -140,8 +166,9 @@ func (f *facts) forbidsRetry(cause error) bool {
 		return true
 	case f.mayRetry && f.hadInput: // Input is not kept, so the next attempt would lack it.
 		return true
-	case errors.Is(cause, errAbandoned): // The work may still be running.
-		return true
+	// The work may still be running. A Go handler on this node ends with the process, for which the retry waits.
+	case errors.Is(cause, errAbandoned):
+		return !f.isLocalHandler
 	case cause == nil:
 		return false
 	}
@@ -186,7 +213,7 @@ func (o *outcome) describe(f *facts) {
 	case o.cause == nil:
 		r.State = journal.RunOK
 	// The run went too long without contact to the registrars, or the node stopped without seeing the work end.
-	case errors.As(o.cause, new(*leaseError)), errors.Is(o.cause, errAbandoned):
+	case errors.As(o.cause, new(*leaseError)), errors.Is(o.cause, errAbandoned), errors.Is(o.cause, errUnreturned):
 		r.State, r.Reason = journal.RunLost, o.cause.Error()
 	case errors.As(o.cause, new(timeoutError)): // This comes before the cancel, because a timeout also cancels the work.
 		r.State, r.Reason = journal.RunDeadline, o.cause.Error()

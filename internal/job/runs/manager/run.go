@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -44,6 +45,9 @@ type run struct {
 	canceledBy *queue.Cancel      // The first such cancel that is not in the name of this node, or nil.
 	wave       identity.UUID      // Of the cancel that has ended it.
 	cancelSpan [25]byte           // The latest span of that cancel.
+
+	tooSlow *cluster.TooSlow // Nil unless its handler has outlasted the grace period of a stop.
+	overdue chan struct{}    // Closed when tooSlow is set. It is made on first use.
 
 	decided      chan struct{} // Closed when the dispatcher has the end, or the run is returned; nil without a retry left.
 	undecidedEnd *runs.End     // The end of the attempt until then.

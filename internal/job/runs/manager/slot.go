@@ -143,6 +143,14 @@ func (s *remoteSlot) Await(ctx context.Context) error {
 	return s.await(ctx, func(now goworker.Report) bool { return now.IsGranted && now.IsBound == hasAttempt })
 }
 
+// AwaitReturn implements [goworker.Slot].
+func (s *remoteSlot) AwaitReturn(ctx context.Context) bool {
+	s.change(func() { s.order.Revoke, s.order.IsOverdue = true, true })
+	_ = s.await(ctx, func(now goworker.Report) bool { return now.HasEnded }) // The last report tells.
+	last := s.Report()
+	return last.HasEnded || last.IsRevoked
+}
+
 // Finish implements [goworker.Slot]. The end of the call may have overtaken the last report, so it waits for that, or for
 // the end of the link to the actor's node.
 func (s *remoteSlot) Finish(ctx context.Context) goworker.Report {

@@ -161,6 +161,9 @@ func (e *Entry) Version() uint32 {
 	if e.Restored && e.IsUnbegun() {
 		detail |= 8
 	}
+	if queue.IsOverdue(r) { // That follows the report of its begin.
+		detail |= 8
+	}
 	// Moves rises whenever the run is offered to a node, taken, or taken back. It outranks the stage, because a node of
 	// an earlier release reports a run as lost after handing it over without an answer. The cap keeps Moves out of the
 	// top bit.
