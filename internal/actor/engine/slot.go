@@ -217,6 +217,7 @@ func inSlot[P driver.Peer](s *Slot, endpoint func(context.Context, P, []byte) ([
 		run := &runContext{Context: ctx, slot: s, attempt: attempt.Attempt{
 			Run: a.Run, By: s.call.Peer().Name, Number: a.Number, Retries: a.Retries, Tick: a.Tick, After: a.After, Report: s.setProgress,
 			Awaited: a.Awaited, ReadAfter: s.table.ReadAfter, Decode: value.DecodeStored,
+			MayMove: a.MayMove, IsStrict: a.IsStrict,
 		}}
 		run.attempt.OnReturn = run.noteReturn
 		// The gate of a term may still hold the call back or refuse it, so its guard begins the run.

@@ -89,6 +89,8 @@ type Attempt struct {
 	Tick            time.Time `cbor:",omitzero"`
 	After           *attempt.After
 	Awaited         *attempt.Awaited `cbor:",omitempty"`
+	// MayMove and IsStrict are those of [attempt.Attempt].
+	MayMove, IsStrict bool
 	// No handler begins while another on its node has the same Run, or the same Owner and the same Unique or Group.
 	Owner, Unique, Group string
 	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.

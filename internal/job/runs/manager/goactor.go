@@ -127,7 +127,9 @@ func (m *Manager) goAttempt(r *run, spec *job.Spec) *goworker.Attempt {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick, Due: r.due()}
-	a.Owner, a.Unique, a.Group = job.Owner(r.Run.By), r.Run.Unique, r.Run.Group
+	a.Owner = job.Owner(r.Run.By)
+	a.Unique, a.Group = r.Run.Unique, r.Run.Group
+	a.MayMove, a.IsStrict = r.mayMove(), r.deployWait > 0
 	if after := r.after(); after != (worker.After{}) {
 		a.After, a.Awaited = new(attempt.After(after)), r.awaited()
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -85,7 +86,8 @@ type run struct {
 	beginTimer *time.Timer       // Reports the begin of a run from the queue.
 	timer      *time.Timer       // Forgets the run after its end.
 
-	large *largeResult // Nil unless its result is for the queue.
+	large     *largeResult // Nil unless its result is for the queue.
+	largeArgs *job.Spec    // Nil unless the run has not been queued, and its record has no room for its arguments.
 }
 
 // transition applies the event e to the state of r, and reports whether the state changed. In the state assigned, a run
