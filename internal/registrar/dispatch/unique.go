@@ -72,8 +72,8 @@ func (s *queueState) freeUnique(run identity.UUID) {
 }
 
 // holderOf returns the open run that the start a gets by its unique text, or nil. Of two, that is the one that begins
-// last. holderOf lets a follow the holder instead if that is canceled, or if a node has it and a is unique only while it
-// waits.
+// last. holderOf lets a follow the holder instead if that is canceled or overdue, or if a node has it and a is unique
+// only while it waits.
 //
 // The holders must already have been read from the store into s.round, because a node may have reported an end only to
 // the store. Those that are over lose the text.
@@ -90,7 +90,7 @@ func (s *queueState) holderOf(a *queue.Add) (last *store.Entry) {
 	if last == nil {
 		return nil
 	}
-	isTooLate := !last.IsWaiting() && a.Waiting.Extras().UniqueWhileWaiting
+	isTooLate := !last.IsWaiting() && a.Waiting.Extras().UniqueWhileWaiting || queue.IsOverdue(&last.Record.Run)
 	if !isTooLate && !s.isCanceledHolder(last.ID()) {
 		return last
 	}
