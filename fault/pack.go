@@ -71,6 +71,9 @@ func (p *packer) pack(err error, by identity.ActorID, depth int, quoted bool) *b
 		}
 		label, marks = cmp.Or(label, its, TypeOf(failure)), join(marks, more)
 		p.packMembers(b, joined, by, depth, quoted)
+		if s, ok := core.(*shortened); ok { //nolint:errorlint // descend has unwrapped it.
+			b.Dropped += s.dropped
+		}
 	} else if t, ok := errors.AsType[traced](err); ok {
 		b.Stack = clip(t.Trace(), maxStack)
 	}
@@ -247,6 +250,9 @@ func join(a, b []mark) []mark {
 // TypeOf returns the name of err's Go type, which is its label on other nodes. It ignores wrappers
 // made by fmt.Errorf, and by Retry and NoRetry of package worker.
 func TypeOf(err error) string {
+	if s, ok := err.(*shortened); ok { //nolint:errorlint // Must not unwrap.
+		err = s.whole
+	}
 	isWrapper := func(name string) bool { return name == "*fmt.wrapError" || name == "*worker.retryHint" }
 	for u := errors.Unwrap(err); u != nil && isWrapper(reflect.TypeOf(err).String()); u = errors.Unwrap(err) {
 		err = u

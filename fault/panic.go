@@ -3,6 +3,8 @@ package fault
 import (
 	"errors"
 	"fmt"
+
+	"github.com/tandem-actors/tandem/internal/base/errtree"
 )
 
 // A Panic is the value with which a task panicked. It also stands for a task that exited without returning.
@@ -27,15 +29,16 @@ type traced interface {
 	Trace() string
 }
 
-// Bounds of an error's tree in memory. A larger tree is a mistake, such as an error that wraps
-// itself, which would make a walk endless.
+// Bounds of an error's tree in memory. The walks of this package recurse, and ask for texts on their way, so a larger
+// tree is shortened first.
 const (
 	maxDeep  = 1 << 14
 	maxNodes = 1 << 18
 )
 
 // Sane returns err if it is safe to use. If a method of err panics, as that of a nil pointer may, or err
-// wraps errors without end, Sane returns an error that says so. Errors from users' code pass through Sane
+// wraps errors without end, Sane returns an error that says so. In place of a very large error, it returns one
+// that has the beginning of its text, and matches the same errors. Errors from users' code pass through Sane
 // once, where they enter, so later code needs no such checks.
 func Sane(err error) (sane error) {
 	defer func() {
@@ -43,36 +46,17 @@ func Sane(err error) (sane error) {
 			sane = &Panic{Value: fmt.Sprintf("a method of the error of type %T", err)}
 		}
 	}()
-	if room := maxNodes; !isFinite(err, 0, &room) {
-		return fmt.Errorf("%w: what the error of type %T wraps has no end", ErrMisuse, err)
+	if !errtree.Fits(err, maxNodes, maxDeep) {
+		if !errtree.IsFinite(err) {
+			return fmt.Errorf("%w: what the error of type %T wraps has no end", ErrMisuse, err)
+		}
+		sane = newShortened(err)
+		_ = errors.Is(sane, ErrMisuse)
+		return sane
 	}
 	if err != nil {
 		_ = err.Error()
 		_ = errors.Is(err, ErrMisuse) // Walks the whole tree.
 	}
 	return err
-}
-
-// isFinite reports whether err's tree is within maxDeep and has at most *room errors, which it counts down.
-// It calls no method but Unwrap, because the others might follow a cycle.
-func isFinite(err error, depth int, room *int) bool {
-	for ; err != nil; depth++ {
-		if *room--; *room < 0 || depth > maxDeep {
-			return false
-		}
-		switch e := err.(type) { //nolint:errorlint // Walks the tree itself.
-		case interface{ Unwrap() error }:
-			err = e.Unwrap()
-		case interface{ Unwrap() []error }:
-			for _, part := range e.Unwrap() {
-				if !isFinite(part, depth+1, room) {
-					return false
-				}
-			}
-			return true
-		default:
-			return true
-		}
-	}
-	return true
 }

@@ -67,8 +67,8 @@ func TestSane_boundsEndlessTrees(t *testing.T) {
 	if got := Sane(deep); got != deep {
 		t.Errorf("%d levels became %v", maxDeep, got)
 	}
-	if got := Sane(fmt.Errorf("%w", deep)); errors.Is(got, ErrBusy) {
-		t.Errorf("%d levels stayed", maxDeep+1)
+	if got := Sane(fmt.Errorf("%w", deep)); !errors.Is(got, ErrBusy) || errors.Unwrap(got) == deep {
+		t.Errorf("%d levels were not shortened: %v", maxDeep+1, got)
 	}
 	for _, err := range []error{&selfError{}, fmt.Errorf("x: %w", &selfError{})} {
 		if c, ok := Cancellation(err); ok {
