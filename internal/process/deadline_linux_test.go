@@ -114,7 +114,7 @@ func TestFeatures_replacesAShimThatLacksFeatures(t *testing.T) {
 	t.Setenv(shimVar, path)
 	const of050 = shim.Usage + "; it holds and restricts one program at a time, until its first deadline, also a forked one"
 	const of060 = of050 + ", and passes on a lock"
-	for usage, want := range map[string]features{of050: {shim: self, outdated: path}, of060: {shim: path}} {
+	for usage, want := range map[string]features{of050: {shim: self, outdated: path}, of060: {shim: self, outdated: path}, shim.FullUsage: {shim: path}} {
 		if err := os.WriteFile(path, fmt.Appendln(nil, usage), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -87,6 +87,9 @@ type Exit struct {
 	Expired bool
 	// ShimDied says that the program has died with its shim. The kernel kills a shim that is stopped past a deadline.
 	ShimDied bool
+	// ShimSignaled says that a signal has asked the shim to end while the program ran, as happens when a machine shuts
+	// down. The program may have got that signal too, so its exit status says nothing about its work.
+	ShimSignaled bool
 	// TmpError says why the temporary directory of the tree could not be removed, or is nil.
 	TmpError error
 }

@@ -171,11 +171,18 @@ func (t *Tree) watch() {
 		case shim.Exited:
 			t.reaped(syscall.WaitStatus(value))
 		case shim.Added:
-			t.added <- value != 0 // Only one answer is due at a time.
+			select {
+			case t.added <- value != 0:
+			default: // Only one answer is due at a time, but after the end of the program nobody takes it.
+			}
 		case shim.Expired:
 			t.expired = append(t.expired, value)
 		case shim.Exceeded:
 			t.exceed(Resource(value))
+		case shim.Signaled:
+			t.mu.Lock()
+			t.exit.ShimSignaled = true
+			t.mu.Unlock()
 		case shim.Gone:
 			gone, leftovers = true, int(value)
 		}
@@ -213,6 +220,21 @@ func (t *Tree) reaped(status syscall.WaitStatus) {
 		t.ended(status.ExitStatus(), 0)
 	}
 	t.setDeadline(t.linger)
+}
+
+// IsShimSignaled returns what [Exit].ShimSignaled is so far. If the program runs, it asks the shim, and waits for the answer
+// or the end of the program, so [Tree.Stop] ends the wait.
+func (t *Tree) IsShimSignaled() bool {
+	t.adding.Lock()
+	defer t.adding.Unlock()
+	t.order(shim.Probe) // A shim that refuses orders is killing the program.
+	select {
+	case <-t.added:
+	case <-t.exited:
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.exit.ShimSignaled
 }
 
 // detach ends the orders to the shim.

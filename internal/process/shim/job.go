@@ -27,9 +27,9 @@ const Name = "tandem-shim/1"
 // version.
 const Usage = Name + " is started by programs that use Tandem, not by hand"
 
-// FullUsage is the whole message. A file with only a part of it is the shim of a release before 0.6.0, which lacks
+// FullUsage is the whole message. A file with only a part of it is the shim of an earlier release, which lacks
 // features. Programs of earlier releases look for such parts, so the text may only grow at its end.
-const FullUsage = Usage + "; it holds and restricts one program at a time, until its first deadline, also a forked one, and passes on a lock"
+const FullUsage = Usage + "; it holds and restricts one program at a time, until its first deadline, also a forked one, and passes on a lock, and reports its signals"
 
 // A Job describes the program that a shim runs. The host passes it as command-line arguments.
 //
@@ -140,6 +140,9 @@ const (
 	LingerTime = time.Second
 )
 
+// Probe orders a shim to report [Signaled] if that is due, and then to answer with [Added].
+const Probe = 0xF8
+
 // A shim reports to the host in records. A record is one of these bytes, followed by a little-endian 32-bit value.
 const (
 	Ready    = 'r' // A lasting shim takes requests.
@@ -149,6 +152,9 @@ const (
 	Exceeded = 'e' // The tree has exceeded a limit and is being killed. The value is the Resource.
 	Added    = 'a' // The answer to [Add]. The value is 1, or 0 if the deadline had passed.
 	Expired  = 'd' // A deadline has passed, and the tree is being killed. The value is the low half of its ID.
+	// Signaled says that a signal has asked the shim itself to end before the program had ended. The tree is being
+	// killed. The record precedes Exited, and may be repeated.
+	Signaled = 'k'
 	// Gone is the last record of a tree: the whole tree has ended and is reaped. With Linger, the value is the number
 	// of processes that were killed after the program had ended.
 	Gone = 'g'

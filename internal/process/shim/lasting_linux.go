@@ -2,8 +2,6 @@ package shim
 
 import (
 	"encoding/binary"
-	"os"
-	"os/signal"
 	"syscall"
 )
 
@@ -31,8 +29,6 @@ func (s *shim) serve() {
 
 // runRequest runs the program of r, and returns when its tree is gone.
 func (s *shim) runRequest(r Request, files []uintptr) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, endSignals...)
 	t, err := s.start(r, files)
 	for _, fd := range files { // The other end of a pipe sees EOF only when the shim has closed its copy too.
 		_ = syscall.Close(int(fd))
@@ -41,9 +37,7 @@ func (s *shim) runRequest(r Request, files []uintptr) {
 		t.mayBeShort = true
 		t.run()
 	}
-	// Stop delivers the signals that have come. One that this program has sent must not end the next program.
-	signal.Stop(signals)
-	if len(signals) > 0 {
+	if isSignaled() { // A signal that this program has sent must not end the next program.
 		refuseOrders()
 	}
 	if err != nil {

@@ -3,7 +3,6 @@ package shim
 import (
 	"encoding/binary"
 	"os"
-	"os/signal"
 	"runtime"
 	"slices"
 	"strconv"
@@ -46,14 +45,7 @@ func Main() {
 		_, _ = os.Stderr.WriteString(err.Error() + "\n")
 		os.Exit(2)
 	}
-	// A signal that asks this process to end counts as the end of the host. Catching the signals also keeps programs
-	// from inheriting them as ignored, if the host ignores them.
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, endSignals...)
-	go func() {
-		<-signals
-		refuseOrders()
-	}()
+	catchSignals()
 	closeOnExec()
 	passOnLock()
 	s := &shim{failure: prctl(setSubreaper, 1, 0), score: openOOMScore(), alarm: newAlarm(), killPipe: newKillPipe()}
@@ -64,12 +56,6 @@ func Main() {
 	}
 	syscall.Exit(0) // In a test binary, os.Exit would first write coverage data.
 }
-
-// endSignals ask this process to end.
-var endSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT}
-
-// refuseOrders ends the socket for reading, as the end of the host does. The shim can still report.
-func refuseOrders() { _ = syscall.Shutdown(hostFD, syscall.SHUT_RD) }
 
 // runOnce runs the program of the command line, with the files and variables of this process.
 func (s *shim) runOnce(job Job) {

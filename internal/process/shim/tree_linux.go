@@ -128,6 +128,9 @@ func (t *tree) takeOrder() {
 		t.ending = true
 	case order[0] == Disown:
 		t.disown()
+	case order[0] == Probe:
+		t.noteSignal()
+		t.pending = appendRecord(t.pending, Added, 1)
 	case isDeadlineOrder(order[0]):
 		t.changeDeadline(order[0])
 		t.mayBeShort = true // A worker with short runs may get two such orders for each.
@@ -150,6 +153,7 @@ func (t *tree) reap() bool {
 		case err == nil && pid == t.program && !t.exited:
 			_ = syscall.Close(t.pidfd)
 			t.pidfd = -1
+			t.noteSignal()
 			t.exited = true
 			t.lingerEnd = time.Now().Add(LingerTime)
 			t.checkLimits()
