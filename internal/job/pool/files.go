@@ -77,10 +77,13 @@ func (p *Pool) runInScratch(ctx context.Context, w *proc, j *job, c *byteClient)
 		return err
 	}
 	// w.tree is nil if the program never started.
-	if len(c.arg.Fetch) > 0 && w.tree != nil && j.activeCtx.Err() == nil {
-		if err := scratch.Use(func(root *os.Root) error { return c.sendResults(j.activeCtx, root, maxSize) }); err != nil {
-			j.fail(w.transferError(fmt.Sprintf("the program has ended (%v), but not all results were fetched", w.exit), err))
-		}
+	if len(c.arg.Fetch) == 0 || w.tree == nil {
+		return nil
+	}
+	if j.activeCtx.Err() != nil || j.isCutShort {
+		j.isWhole = false
+	} else if err := scratch.Use(func(root *os.Root) error { return c.sendResults(j.activeCtx, root, maxSize) }); err != nil {
+		j.fail(w.transferError(fmt.Sprintf("the program has ended (%v), but not all results were fetched", w.exit), err))
 	}
 	return nil
 }

@@ -87,6 +87,8 @@ type job struct {
 	getsOutput bool
 	startMark  process.Mark // The moment before the worker got the job.
 	result     payload
+	isCutShort bool    // It has not succeeded before a signal reached its shim; see shutdown.go.
+	isWhole    bool    // Its program has ended before any stop, and its caller has got all of the output.
 	err        error   // The failure of the job itself.
 	stderr     *string // The end of its standard error, if its worker has stayed for other jobs. Otherwise nil.
 }
@@ -218,6 +220,10 @@ func (p *Pool) settle(j *job) (failure, err error) {
 	}
 	err = p.outcome(j)
 	j.noteEnd(err)
+	j.noteOwnEnd()
+	if j.isCutShort {
+		err = p.explainSignal(j, err)
+	}
 	if err != nil {
 		p.logFailure(j, err)
 		p.reportOutput(j)
@@ -293,6 +299,7 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		close(j.callSent)
 		p.reportBroken(w, os.ErrClosed)
 		<-j.ended
+		j.checkForSignal(w)
 		return
 	}
 	if err != nil {
@@ -328,10 +335,12 @@ func (p *Pool) callWorker(w *proc, j *job) {
 		// conclude passes the answer to the scheduler, which then ends the job. Revoke the token first, because
 		// conclude may wait long for the caller to read the job's messages.
 		j.revokeToken()
+		j.checkForSignal(w)
 		p.conclude(w, j)
 		<-j.ended
 	case <-j.ended:
 		j.revokeToken()
+		j.checkForSignal(w)
 	}
 	w.endOutput(j)
 	if j.stream != nil {

@@ -111,7 +111,7 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 	w.pool = newPool(s, k.group, k.log.With(slog.String("actor", w.actor.Name)))
 	w.pool.entity = w
 	w.pool.meter = k.meter
-	w.pool.reporter = reporter{journal: n.Journal(), actor: w.actor}
+	w.pool.reporter = reporter{journal: n.Journal(), node: n, actor: w.actor}
 	return w, nil
 }
 

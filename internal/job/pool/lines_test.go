@@ -273,7 +273,7 @@ func TestPool_leftoversDoNotMakeAJobLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer streams.Close()
-	if exit := awaitProgram(t.Context(), w, j, streams); exit.Code != 0 || exit.Leftovers != 1 || w.killCtx.Err() == nil {
+	if exit, _ := awaitProgram(t.Context(), w, j, streams); exit.Code != 0 || exit.Leftovers != 1 || w.killCtx.Err() == nil {
 		t.Errorf("exit = %+v, killed early: %v; want status 0, and one process killed before %v are over", exit, w.killCtx.Err() != nil, process.LingerTime)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -89,10 +90,11 @@ func (p *Pool) runProgram(ctx context.Context, w *proc, j *job) {
 }
 
 // programOutcome returns what the end of the program of j says about the health of its slot, the position in the pool
-// that may have a device such as a GPU. A program that never started, exceeded a limit or ran out of time says nothing.
+// that may have a device such as a GPU. A program that never started, exceeded a limit, ran out of time or met a shutdown
+// says nothing.
 func programOutcome(w *proc, j *job) scheduler.Outcome {
 	switch {
-	case w.tree == nil || w.exit.Exceeded != 0 || isExpiry(j.err):
+	case w.tree == nil || w.exit.Exceeded != 0 || isExpiry(j.err), w.exit.ShimSignaled:
 		return scheduler.Neutral
 	case w.exit.Code == 0:
 		return scheduler.Success
@@ -184,15 +186,19 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 		}
 		return err == nil
 	}
+	var lacksOutput atomic.Bool
 	pass := func(from io.Reader, to func(context.Context, io.Reader) error) {
-		check(to(j.outputCtx, from))
+		if !check(to(j.outputCtx, from)) {
+			lacksOutput.Store(true)
+		}
 		_, _ = io.Copy(io.Discard, from) // So that the program is not blocked and can end.
 	}
 	feeding, stopFeeding := context.WithCancel(j.activeCtx)
 	defer stopFeeding()
 	var wg sync.WaitGroup
 	var unlimit func() bool
-	wg.Go(func() { // Ends when the program ends or closes its input.
+	var hasEndedFirst bool // The program has ended by itself, before any stop.
+	wg.Go(func() {         // Ends when the program ends or closes its input.
 		err := to.stdin(feeding, s.In)
 		// Close the input only if it is complete. Otherwise the program would take a part for the whole.
 		if feeding.Err() == nil && check(err) {
@@ -200,12 +206,14 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 		}
 	})
 	wg.Go(func() { // Ends with the program, which is killed if it does not stop in time.
+		w.exit, hasEndedFirst = awaitProgram(ctx, w, j, s)
+		j.isCutShort = w.exit.ShimSignaled
 		// Leftovers are processes that outlived the program and were killed. With a full pipe, they probably had more
 		// to write.
-		if w.exit = awaitProgram(ctx, w, j, s); w.exit.Leftovers > 0 && (process.IsFull(s.Out) || process.IsFull(s.Errs)) {
+		if w.exit.Leftovers > 0 && (process.IsFull(s.Out) || process.IsFull(s.Errs)) {
 			failed <- errors.New("its output is incomplete: processes of the job still waited for a slow reader after the program had ended, and were killed; have the program wait for them")
 		} else {
-			p.noteDone(j, hasSucceeded(w.exit))
+			p.noteDone(j, hasEndedFirst && w.exit.Code == 0)
 		}
 		// The program is gone. Bound how long the caller of a canceled job may read, and interrupt the input.
 		unlimit = j.limitOutput(outputWait)
@@ -241,14 +249,16 @@ func (p *Pool) superviseProgram(ctx context.Context, w *proc, j *job, s process.
 	case err := <-failed:
 		return err
 	default:
+		j.isWhole = hasEndedFirst && !lacksOutput.Load()
 		return to.ended(w.exit, w.stderr.String())
 	}
 }
 
-// hasSucceeded reports whether a program has exited with 0 by itself, and within its limits.
-func hasSucceeded(exit process.Exit) bool {
-	isUndisturbed := exit.Rung == process.Running && exit.Exceeded == 0 && !exit.Expired
-	return isUndisturbed && exit.Code == 0
+// isUndisturbed reports whether a program has ended by itself, and within its limits.
+func isUndisturbed(exit process.Exit) bool {
+	isWithinLimits := exit.Exceeded == 0 && !exit.Expired
+	isShimWell := !exit.ShimSignaled && !exit.ShimDied
+	return exit.Rung == process.Running && isWithinLimits && isShimWell
 }
 
 // resultMargin is how long before its deadline a job stops waiting for the processes that its program has left
@@ -257,15 +267,20 @@ const resultMargin = 100 * time.Millisecond
 
 // awaitProgram waits until the program of j and all its processes are gone, and stops them when ctx is done. Processes
 // that outlive the program are killed shortly before the job's deadline or the end of its lease, so that the result is
-// not late. They are reported as left behind only if the program ended by itself.
-func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process.Exit {
+// not late. They are reported as left behind only if the program ended by itself. hasEndedFirst says that it did so
+// before any stop.
+func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) (exit process.Exit, hasEndedFirst bool) {
 	select {
 	case <-ctx.Done():
 	case <-w.tree.Exited():
 	}
+	// A cancel reaches the calls of a program before any signal does, and may make it exit early.
+	if hasEndedFirst = ctx.Err() == nil && j.activeCtx.Err() == nil; hasEndedFirst {
+		j.tracker.noteFinishing()
+	}
 	select {
 	case <-w.tree.Done():
-		return w.tree.Exit()
+		return w.tree.Exit(), hasEndedFirst && isUndisturbed(w.tree.Exit())
 	// Enlarge the pipes, so that a slow reader does not keep the remaining processes from ending in time.
 	default:
 		process.Widen(s.Out)
@@ -285,10 +300,10 @@ func awaitProgram(ctx context.Context, w *proc, j *job, s process.Stdio) process
 		}
 	}
 	// Stop what still runs. nil skips the request to exit and begins with signals. The end of killCtx kills at once.
-	exit := w.tree.Stop(w.killCtx, nil)
-	// Exceeded and Expired say that the program was killed at a resource limit or at its deadline.
-	if ctx.Err() != nil || exit.Exceeded != 0 || exit.Expired {
-		exit.Leftovers = 0 // The program did not end by itself.
+	exit = w.tree.Stop(w.killCtx, nil)
+	hasEndedFirst = hasEndedFirst && isUndisturbed(exit)
+	if !hasEndedFirst {
+		exit.Leftovers = 0
 	}
-	return exit
+	return exit, hasEndedFirst
 }

@@ -141,6 +141,9 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 	}
 	p.mu.Lock()
 	j.answer, j.answeredBeforeStop = new(a), j.cancelSentAt.IsZero() && w.stopCause == 0
+	if j.answeredBeforeStop {
+		j.tracker.noteFinishing()
+	}
 	// The statistics count an answer as late if the pool is already stopping the worker.
 	if w.stopCause != 0 {
 		p.count.Late++

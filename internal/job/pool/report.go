@@ -12,6 +12,7 @@ import (
 // A reporter records in a node's journal how workers end.
 type reporter struct {
 	journal           *journal.Node // nil until the pool has an actor.
+	node              *cluster.Node // The same holds for this.
 	actor             identity.ActorID
 	removeFromJournal func() // Removes the pool from the journal.
 }
@@ -22,7 +23,7 @@ func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
 	p.mu.Lock()
 	previous := p.reporter.removeFromJournal
-	p.reporter = reporter{n.Journal(), actor, removeFromJournal}
+	p.reporter = reporter{n.Journal(), n, actor, removeFromJournal}
 	p.mu.Unlock()
 	// After a reload that needed a new actor, remove the old actor's entry from the journal.
 	if previous != nil {

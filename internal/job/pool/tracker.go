@@ -48,6 +48,9 @@ type Tracker struct {
 	progress *journal.Progress
 	facts    attempt.Facts
 	snoozes  bool // The job wants to run again after facts.RetryIn, without a retry.
+
+	isFinishing bool
+	ownEnd      *OwnEnd
 }
 
 // A sender is the caller of a job. Its id is not enough, because another owner may choose that for a run.

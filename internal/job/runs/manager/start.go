@@ -185,6 +185,7 @@ func (m *Manager) do(r *run, s *runs.StartRequest, awaitsWork bool) {
 	}
 	if r.tracker != nil {
 		a.Facts = r.tracker.Facts()
+		m.takeOwnEnd(r, &a)
 		r.tracker.Close()
 	}
 	r.closePrinted()

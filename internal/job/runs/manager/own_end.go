@@ -1,0 +1,43 @@
+package manager
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+)
+
+// takeOwnEnd replaces the cancel in a by the job's own end, if its work was over when the stop of the node reached its pool.
+func (m *Manager) takeOwnEnd(r *run, a *answer) {
+	own := r.tracker.OwnEnd()
+	if c, _ := fault.Cancellation(a.err); c == nil || own == nil {
+		return
+	}
+	m.mu.Lock()
+	isNodeStop := m.stopCause != nil && errors.Is(context.Cause(r.ctx), m.stopCause) && !r.isCanceled
+	m.mu.Unlock()
+	if !isNodeStop {
+		return
+	}
+	end := runs.End{Exit: own.Exit}
+	if own.Exit == nil {
+		result, err := storedJSON(own.Result)
+		if err != nil {
+			return
+		}
+		end.Result = result.OrNull()
+	}
+	*a = answer{Facts: a.Facts, end: end, hasResult: own.Exit == nil}
+}
+
+// storedJSON returns what a run stores if its actor sends result.
+func storedJSON(result value.Data) (value.JSON, error) {
+	isOld := func() bool { return false }
+	sent, err := result.Encode(isOld, isOld)
+	if err != nil {
+		return nil, err
+	}
+	return value.Defer(sent, isOld).StoredJSON()
+}
