@@ -130,6 +130,9 @@ func (s *Server) makeToken(ctx context.Context, r httpapi.TokenRequest) (string,
 // Close closes the node, which cancels its work, and then stops the server. To let the work finish, call
 // [cluster.Node.Drain] first. Queued runs stay in the store. A second call returns the same error.
 //
+// The error names the runs that Close has ended for good, and those whose ends are neither stored nor on a lasting disk.
+// A run that starts again is no error.
+//
 // If other nodes are stopping, and need the server to save their state, Close waits for them, for their grace at most.
 func (s *Server) Close() error {
 	s.stop()

@@ -37,7 +37,7 @@ join it and people log in. All connections are authenticated and encrypted.
 The port 8400 is enough for people and for machines, also behind a proxy.
 With --join, this becomes a second or third server of a cluster. Run one, or three.
 
-Signals and further settings are those of "tandem start", but --drain-grace is an hour.`,
+Signals and further settings are those of "tandem start".`,
 		Example: `  tandem server
   tandem server --advertise a.example
   tandem server --join a.example --token server~…`,

@@ -59,7 +59,9 @@ func AddFlags(cmd *cobra.Command, defaults runner.Config, without ...string) *La
 
 // AddStartFlags gives cmd the flags for a node that runs apps, in a cluster with or without a server.
 func AddStartFlags(cmd *cobra.Command) *Launcher {
-	l := AddFlags(cmd, runner.Defaults())
+	defaults := runner.Defaults()
+	defaults.DrainGrace = runner.MachineDrainGrace
+	l := AddFlags(cmd, defaults)
 	for _, flag := range accessFlags {
 		cmd.Flags().AddFlag(l.flags.Lookup(flag))
 	}

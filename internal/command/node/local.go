@@ -199,7 +199,7 @@ func (l *local) run(cmd *cobra.Command, _ []string) (err error) {
 		defer l.announce(ready)()
 	}
 	nodes, gateway, err := l.startNodes(ctx, ready)
-	defer func() { l.stop(grace, nodes) }()
+	defer func() { err = errors.Join(err, l.stop(grace, nodes)) }()
 	if err != nil {
 		return l.startError(ctx, err)
 	}
@@ -326,19 +326,26 @@ func (l *local) start(ctx context.Context, name string, ready any, grace time.Du
 }
 
 // stop ends the nodes while the registrar still runs, so that they can deregister. When
-// ctx is done, it kills them.
-func (l *local) stop(ctx context.Context, nodes []*process.Reexec) {
+// ctx is done, it kills them. The error says which of them have failed to stop in order, as they have printed.
+func (l *local) stop(ctx context.Context, nodes []*process.Reexec) error {
+	failures := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		if n != nil {
-			wg.Go(func() {
-				if exit := n.Stop(ctx, nil); exit.Survivors > 0 {
-					l.out.event(nodeName(i), fmt.Sprintf("%d of its processes were killed and have not ended", exit.Survivors))
-				}
-			})
+		if n == nil {
+			continue
 		}
+		wg.Go(func() {
+			exit := n.Stop(ctx, nil)
+			if exit.Survivors > 0 {
+				l.out.event(nodeName(i), fmt.Sprintf("%d of its processes were killed and have not ended", exit.Survivors))
+			}
+			if exit.Code > 0 && exit.Rung != process.Running {
+				failures[i] = fmt.Errorf("the stop of %s has failed; its error is above", nodeName(i))
+			}
+		})
 	}
 	wg.Wait()
+	return errors.Join(failures...)
 }
 
 // untilSecondSignal returns a context that outlives ctx, and is done when a second signal

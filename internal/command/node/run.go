@@ -21,7 +21,9 @@ The log says "settings reloaded" or "reload failed".
 
 SIGTERM drains the node: /readyz fails, new work goes to other nodes, requests that
 wait for a worker are refused, and running work may finish within --drain-grace. Then
-the node cancels what still runs, tells the callers why, and leaves the cluster.
+the node cancels what still runs, tells the callers why, and leaves the cluster. Queued
+runs start again elsewhere. If the stop has ended a run for good, or has lost the end of
+one, the node names that run and exits with 1.
 SIGINT (Ctrl-C), SIGHUP or a second signal skips the drain. One more signal ends the
 process at once. "tandem drain NAME" drains a node from another machine.`
 

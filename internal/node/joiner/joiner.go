@@ -26,6 +26,7 @@ func NodeDefaults() runner.Config {
 	cfg.Name = enroll.HostName()
 	cfg.Ring = ""                      // The machine only dials out.
 	cfg.JoinTimeout = 10 * time.Minute // After a power failure, the servers may start later than this machine.
+	cfg.DrainGrace = runner.MachineDrainGrace
 	return cfg
 }
 

@@ -112,6 +112,12 @@ type Runs struct {
 	Notes Notes
 }
 
+// MachineDrainGrace is the default DrainGrace of the commands for machines. Finishing is better than repeating.
+//
+// Limit (failures): Time for work to finish when `tandem join`, `start` or `server` drains: {}. The work is canceled, and
+// queued runs start again. Setting: `--drain-grace`.
+const MachineDrainGrace = time.Hour
+
 // Shutdown says how a node stops when its context is done.
 type Shutdown struct {
 	// ShouldDrain gets that context, and reports whether running work may finish. If nil, the work is canceled at once.
@@ -154,7 +160,8 @@ func Defaults() Config {
 			RunOutput:  pool.Bytes(manager.Defaults.Output),
 			RunLogSize: runlog.DefaultSize,
 		},
-		// Limit (failures): Time for work to finish on a draining node: {}. The work is canceled. Setting: `--drain-grace`.
+		// Limit (failures): Time for work to finish on a draining Go service or `node run`: {}. The work is canceled, and
+		// queued runs start again. Setting: `--drain-grace`.
 		Shutdown: Shutdown{DrainGrace: 30 * time.Second},
 	}
 }

@@ -51,6 +51,20 @@ func (n *Node) takeOverNotes(ctx context.Context) {
 	}
 }
 
+// keepsEnds reports whether the stop of n loses no end that the store lacks. Its notes then outlast it, or nothing outlasts its
+// cluster anyway.
+func (n *Node) keepsEnds() bool {
+	switch where := n.cfg.Notes; {
+	case where.IsOff, where.TempDir != "":
+		return true
+	case n.successor == nil, where.Root != "":
+		return false
+	case where.ClusterDir != "", n.cfg.StateDir != "":
+		return true
+	}
+	return os.Getenv(notesVar) == "" // The volume goes with its pod.
+}
+
 // notesConfig says where the node keeps its notes. The path is empty if it needs none.
 func (c *Config) notesConfig() (cfg notes.Config, err error) {
 	cfg = notes.Config{Realm: c.Realm}

@@ -80,7 +80,7 @@ func (n *Node) awaitDrain(ctx context.Context, d *drain.Drainer, abort <-chan st
 	}
 }
 
-// leave stops the pools, reports the ends of the runs, and closes the node.
+// leave stops the pools, reports the ends of the runs, and closes the node. Its error names the runs that the stop has cost.
 func (n *Node) leave(m *manager.Manager, why StopError) error {
 	n.cluster.Internal(door.Key{}).BeginStop() // The pools may end their entities before the node closes.
 	// No timeout is needed: the ladders of the pools limit the time.
@@ -102,6 +102,8 @@ func (n *Node) leave(m *manager.Manager, why StopError) error {
 	}
 	err := n.cluster.Close()
 	wg.Wait()
+	losses := m.Losses()
 	m.Wait()
-	return errors.Join(err, failure, m.CloseNotes(failure == nil))
+	unsaved := m.CloseNotes(failure == nil)
+	return errors.Join(err, failure, unsaved, losses.Err(unsaved == nil && n.keepsEnds()))
 }

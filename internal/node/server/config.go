@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"strconv"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
@@ -71,7 +70,7 @@ func Defaults() Config {
 func NodeDefaults() runner.Config {
 	cfg := runner.Defaults()
 	cfg.Direct = ":7949"
-	cfg.DrainGrace = time.Hour // The calls through its gateway end with a server, on whichever machine they run.
+	cfg.DrainGrace = runner.MachineDrainGrace // The calls through its gateway end with a server, on whichever machine they run.
 	return cfg
 }
 

@@ -71,11 +71,15 @@ type Manager struct {
 	attempts  map[identity.UUID]*run // The attempts of runs with retries, by their logID.
 	retried   []*run                 // Those whose runs have waited again, oldest first. They are not in all.
 	stopCause error                  // That of CancelAll.
+	stopBegan time.Time              // When Drain or CancelAll was first called.
 	argBytes  int                    // Bytes of the arguments of runs whose work has not ended.
 	heldBytes int                    // Of large results that wait for the first answer of the queue.
 	outputs   outputCache
 	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
 	readers   int                         // The number of readers of all runs.
+
+	unstored    []*run          // The runs whose large contents the history lacks, oldest first.
+	lostResults []identity.UUID // The runs whose results the stop has lost.
 }
 
 // An Option changes a new Manager.

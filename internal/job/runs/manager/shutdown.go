@@ -28,7 +28,7 @@ const (
 // gives clients a minute to read results and output that the history lacks. It may be called several times.
 func (m *Manager) Drain(ctx context.Context) error {
 	m.mu.Lock()
-	m.stopTaking()
+	m.beginStop()
 	m.mu.Unlock()
 	err := m.node.Drain(ctx)
 	// An EndError only says that actors failed as they ended. The drain goes on, to save the results of runs.
@@ -61,6 +61,14 @@ func (m *Manager) Drain(ctx context.Context) error {
 		return m.node.Drain(ctx)
 	}
 	return err
+}
+
+// beginStop notes when the stop has begun, and takes no more queued runs. m.mu is held.
+func (m *Manager) beginStop() {
+	if m.stopBegan.IsZero() {
+		m.stopBegan = time.Now()
+	}
+	m.stopTaking()
 }
 
 // holdsUpDrain reports whether r has just ended, and its result or output would be lost with the node. That is also so
@@ -101,8 +109,8 @@ func (m *Manager) Stop(why error) {
 }
 
 // CancelAll cancels all runs in the name of the node, with why as the cause, and refuses new ones. Runs are reported as
-// ended at once, unless that could let a retry or a waiting run start while their work is still stopping. CancelAll
-// then waits briefly, so that readers learn why their runs ended.
+// ended at once, unless that could let a retry or a waiting run start while their work is still stopping, or their work
+// is over already. CancelAll then waits briefly, so that readers learn why their runs ended.
 func (m *Manager) CancelAll(why error) {
 	why = m.canceledByNode(why)
 	m.mu.Lock()
@@ -112,11 +120,11 @@ func (m *Manager) CancelAll(why error) {
 	// The first cause is kept, to recognize later which runs were ended only by the stop.
 	m.stopCause = cmp.Or(m.stopCause, why)
 	// Tell the registrars to assign no more queued runs to this node.
-	m.stopTaking()
+	m.beginStop()
 	for _, r := range m.all {
 		r.stop(why)
 		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun.
-		if !r.holdsUpOthers() && r.transition(nodeStopped) {
+		if !r.isAwaited() && r.transition(nodeStopped) {
 			m.conclude(r, new(m.outcomeOf(r, answer{err: context.Cause(r.ctx)}))) // Now, since the node may be gone before the work has ended.
 		}
 	}
@@ -124,6 +132,12 @@ func (m *Manager) CancelAll(why error) {
 	leaving, stop := context.WithTimeout(context.Background(), stopTimeout)
 	defer stop()
 	m.await(leaving, func() bool { return m.readers == 0 })
+}
+
+// isAwaited reports whether a stopping node waits for the work of r to end, before it gives r an end. The manager's lock is
+// held.
+func (r *run) isAwaited() bool {
+	return r.holdsUpOthers() || !r.state.isFinal() && r.tracker.IsFinishing()
 }
 
 // holdsUpOthers reports whether the end of r may let another run or attempt begin. Any queued run may be set to start
@@ -159,11 +173,11 @@ func (m *Manager) hasNone(selects func(*run) bool) bool {
 // store the records.
 func (m *Manager) Leave(ctx context.Context) {
 	m.await(ctx, func() bool {
-		return m.hasNone(func(r *run) bool { return r.holdsUpOthers() && r.pool != nil })
+		return m.hasNone(func(r *run) bool { return r.isAwaited() && r.pool != nil })
 	})
 	ending, stop := context.WithTimeout(context.Background(), groupTimeout)
 	defer stop()
-	m.await(ending, func() bool { return m.hasNone((*run).holdsUpOthers) })
+	m.await(ending, func() bool { return m.hasNone((*run).isAwaited) })
 	m.mu.Lock()
 	for _, r := range m.all {
 		why := context.Cause(r.ctx)

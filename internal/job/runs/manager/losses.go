@@ -1,0 +1,105 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// maxNamed is how many runs of each kind the error of a stop names.
+//
+// Limit (runs): Runs that the error of a stop names: {}. It counts the others, whose ends are in the node's log.
+const maxNamed = 100
+
+// Losses are what the stop of a node has cost.
+type Losses struct {
+	Ended    []identity.UUID // The runs that it has cut short, and that do not start again.
+	Unstored []identity.UUID // The runs whose ends the registrars have not stored.
+}
+
+// Err names the runs of l, or is nil. areNotesKept says that a later node will find the ends in the notes.
+func (l Losses) Err(areNotesKept bool) error {
+	var ended, unstored error
+	if len(l.Ended) > 0 {
+		ended = fmt.Errorf("the stop has ended %s for good; such work finishes only in a drain with a longer grace", nameRuns(l.Ended))
+	}
+	if len(l.Unstored) > 0 && !areNotesKept {
+		const text = "the stop has lost the end of %s, which the servers have not stored and no lasting disk has; " +
+			"check what the work has done, because it counts as lost, and may start again"
+		unstored = fmt.Errorf(text, nameRuns(l.Unstored))
+	}
+	return errors.Join(ended, unstored)
+}
+
+// nameRuns returns words like "the runs A, B".
+func nameRuns(ids []identity.UUID) string {
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		names[i] = id.String()
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	switch {
+	case len(names) == 1:
+		return "the run " + names[0]
+	case len(names) > maxNamed:
+		return fmt.Sprintf("the runs %s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
+	}
+	return "the runs " + strings.Join(names, ", ")
+}
+
+// Losses is called after [Manager.Leave] and before [Manager.Wait].
+func (m *Manager) Losses() (l Losses) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.all {
+		if r.state != over {
+			continue
+		}
+		if m.hasEndedForGood(r) {
+			l.Ended = append(l.Ended, r.id)
+		}
+		if !m.node.Journal().IsReported(r.id) {
+			l.Unstored = append(l.Unstored, r.id)
+		}
+	}
+	for i := range m.consumer.ended {
+		// A drained attempt has no result. If its end is missing, the run still starts again, as after a crash.
+		e := &m.consumer.ended[i]
+		isRepeated := e.record.Run.Drained && e.record.Run.MayRetry() && !e.record.NoRetry
+		if !e.isReported && !isRepeated {
+			l.Unstored = append(l.Unstored, e.record.Run.ID)
+		}
+	}
+	for id, end := range m.outbox.ends { // m may have forgotten these runs.
+		isWaiting := end.mayBeDropped || !m.node.Journal().IsReported(id)
+		if isWaiting && !m.consumer.holds(id) {
+			l.Unstored = append(l.Unstored, id)
+		}
+	}
+	return l
+}
+
+// hasEndedForGood reports whether the stop of this node has ended r, and no attempt follows. m.mu is held.
+func (m *Manager) hasEndedForGood(r *run) bool {
+	end := &r.Run
+	if r.undecidedEnd != nil {
+		if !r.noRetry {
+			return false
+		}
+		end = &r.undecidedEnd.Run
+	}
+	switch {
+	case r.isCanceled, end.Ended.Before(m.stopBegan):
+		return false
+	case end.Drained: // The stop of an actor's node is that node's business.
+		return end.Canceller.Node == m.node.ID().Node
+	}
+	// The work has outlasted the stop, or what had to follow the work was cut off.
+	return errors.Is(context.Cause(r.ctx), m.stopCause) && (end.State == journal.RunLost || r.isDone)
+}
