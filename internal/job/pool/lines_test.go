@@ -266,7 +266,7 @@ func (nearlyLate) Deadline() (time.Time, bool) { return time.Now(), true }
 func TestPool_leftoversDoNotMakeAJobLate(t *testing.T) {
 	t.Parallel()
 	s := open(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines})
-	w, j := &proc{cfg: s.pool.config()}, &job{ctx: nearlyLate{s.ctx()}, program: &program{args: []string{"sleep 1000 &"}}}
+	w, j := &proc{cfg: s.pool.config()}, &job{activeCtx: t.Context(), ctx: nearlyLate{s.ctx()}, program: &program{args: []string{"sleep 1000 &"}}}
 	w.killCtx, w.kill = context.WithCancel(t.Context())
 	streams, err := s.pool.startProgram(t.Context(), w, j)
 	if err != nil {
