@@ -69,7 +69,8 @@ const FrameValue = 1
 //
 // Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const (
-	// Limit (history): Arguments and result of a run: {bytes} and {MaxRecordResult bytes}. Larger ones are left out.
+	// Limit (history): Arguments in the record of a run: {bytes}. Larger ones are not shown, and are kept only for the retry
+	// of a run that has not succeeded.
 	MaxRecordArgs   = 64 << 10
 	MaxRecordResult = 512 << 10
 	// Limit (history): Output of a run: the last {bytes} or {MaxRecordFrames} messages. Earlier output is only on the

@@ -19,7 +19,7 @@ import (
 
 // This file lets a run read what it has waited for. Package worker describes the protocol.
 
-const hintDropped = "raise --history-age or --history-size of the servers; queue a step while the node of a result above 512 KiB still runs; store results above 128 MiB elsewhere, and return their address"
+const hintDropped = "the history keeps results for a step once that is queued, unless their pool has history: false; queue the step sooner, or raise --history-age or --history-size of the servers"
 
 // An afterLine is one line of the answer.
 type afterLine struct {

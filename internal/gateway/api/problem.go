@@ -81,7 +81,7 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 	case journal.RunOK:
 		if end.NoResult {
 			p = web.Problemf(http.StatusGone, "result-gone", "the run has succeeded, but its result is no longer kept").
-				WithHint("the history keeps results up to 512 KiB, unless it is full or the pool has history: false; a node with --run-log-dir keeps all")
+				WithHint("the history keeps results unless it is full or the pool has history: false; raise --history-size of the servers")
 		}
 	case journal.RunCanceled:
 		p = web.Problemf(http.StatusConflict, "canceled", "%s", run.Verdict())

@@ -10,7 +10,7 @@ import (
 //
 //	starting runs    [*Add], [*Adds], [*Part], [ClaimKey], [Join], [*Size], [*Await]
 //	doing runs       [Declare], [DeclareActors], [*Exchange], [Fetch], [*Gone], [*Loss]
-//	large results    [*OfferResults], [FindResult]
+//	large contents   [*Piece], [FetchPiece]
 //	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]
 //	asking           [Ping], [StatusQuery], [Forecast], [Waiters]
 //

@@ -37,8 +37,8 @@ type wireRequest struct {
 	Schedule *ScheduleRequest `cbor:"40,keyasint,omitempty"`
 	Declared *Declared        `cbor:"41,keyasint,omitempty"`
 
-	OfferResults *OfferResults `cbor:"86,keyasint,omitempty"`
-	FindResult   identity.UUID `cbor:"87,keyasint,omitzero"`
+	Piece      *Piece      `cbor:"88,keyasint,omitempty"`
+	FetchPiece *FetchPiece `cbor:"89,keyasint,omitempty"`
 
 	goworker.DeclarationField
 
@@ -68,8 +68,8 @@ func (r Join) putInto(w *wireRequest)             { w.Join = r.Run }
 func (r *Loss) putInto(w *wireRequest)            { w.Loss = r }
 func (r Waiters) putInto(w *wireRequest)          { w.Waiters = r }
 func (r *ScheduleRequest) putInto(w *wireRequest) { w.Schedule = r }
-func (r *OfferResults) putInto(w *wireRequest)    { w.OfferResults = r }
-func (r FindResult) putInto(w *wireRequest)       { w.FindResult = r.Run }
+func (r *Piece) putInto(w *wireRequest)           { w.Piece = r }
+func (r FetchPiece) putInto(w *wireRequest)       { w.FetchPiece = &r }
 
 // appendRequests appends a request for each field of w that is set.
 func (w *wireRequest) appendRequests(all []Request) []Request {
@@ -132,7 +132,7 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	if w.Schedule != nil {
 		all = append(all, w.Schedule)
 	}
-	all = w.appendResultRequests(all)
+	all = w.appendContentRequests(all)
 	if w.Newer != nil {
 		all = w.Newer.appendRequests(all)
 	}
@@ -154,13 +154,13 @@ func (w *wireRequest) appendStarts(all []Request) []Request {
 	return all
 }
 
-// appendResultRequests appends the requests of w that are about copies of results.
-func (w *wireRequest) appendResultRequests(all []Request) []Request {
-	if w.OfferResults != nil {
-		all = append(all, w.OfferResults)
+// appendContentRequests appends the requests of w that are about large contents.
+func (w *wireRequest) appendContentRequests(all []Request) []Request {
+	if w.Piece != nil {
+		all = append(all, w.Piece)
 	}
-	if w.FindResult != (identity.UUID{}) {
-		all = append(all, FindResult{w.FindResult})
+	if w.FetchPiece != nil {
+		all = append(all, *w.FetchPiece)
 	}
 	return all
 }

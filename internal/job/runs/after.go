@@ -319,8 +319,8 @@ func (r AfterReader) record(ctx context.Context, id identity.UUID) (record journ
 	return record, err
 }
 
-// endOf returns the end of the run of record. What the history lacks, such as a large result, may still be on a node or
-// in the queue.
+// endOf returns the end of the run of record. A large result is stored beside the record, and what the history lacks
+// may still be on a node.
 func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end End, err error) {
 	id := record.Run.ID
 	if record.Run.By == "" {
@@ -335,8 +335,6 @@ func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end 
 			return err
 		})
 		switch {
-		case errors.Is(err, errUnkept):
-			return end, fmt.Errorf("%w: run %v has succeeded, but its node no longer has the result, and %w", ErrDropped, id, err)
 		case err != nil, end.Run.State != journal.RunOK, !end.NoResult:
 			return end, err
 		// After a restart of all machines, this step may begin before the machine that has the result is back.
@@ -348,8 +346,7 @@ func (r AfterReader) endOf(ctx context.Context, record *journal.RunRecord) (end 
 	}
 }
 
-// readEnd returns the end of the run id. Unlike other readers, it fails if it cannot tell whether the queue has the result,
-// and does without a node that is just leaving.
+// readEnd returns the end of the run id. Unlike other readers, it does without a node that is just leaving.
 func (r AfterReader) readEnd(ctx context.Context, id identity.UUID) (End, error) {
 	run, err := r.Client.Find(ctx, id.String())
 	if err != nil {
@@ -361,9 +358,9 @@ func (r AfterReader) readEnd(ctx context.Context, id identity.UUID) (End, error)
 	a := Attacher{Node: r.Client.Node, Me: r.Client.Me, Room: r.Room}
 	end, err := a.Await(ctx, run, 0)
 	if err == nil {
-		return a.withKeptResult(ctx, end, queue.AnswerTimeout)
+		return end, nil
 	}
-	if kept, _ := a.withKeptResult(ctx, End{Run: run, NoResult: true}, queue.AnswerTimeout); !kept.NoResult {
+	if kept, _ := a.withLargeResult(ctx, End{Run: run, NoResult: true}); !kept.NoResult {
 		return kept, nil
 	}
 	return end, err

@@ -19,7 +19,7 @@ func FuzzRecord_isRepeatedShownAndHidden(f *testing.F) {
 		{Arg: []byte(`{"n":1}`), Options: runopt.Options{Timeout: time.Hour, Retries: new(2)}},
 		{Program: &job.ExecArgs{Args: [][]byte{{0xff}}, Env: map[string]string{"A": "b"}}},
 	} {
-		f.Add(argumentsOf(spec), optionsOf(spec), details.Encode())
+		f.Add(argumentsOf(spec), optionsOf(spec, false), details.Encode())
 	}
 	f.Fuzz(func(t *testing.T, args, settings, end []byte) {
 		r := &journal.RunRecord{Run: journal.Run{State: journal.RunFailed}, Args: args, Options: settings, Details: end}

@@ -83,11 +83,7 @@ func (a Attacher) Attach(ctx context.Context, run journal.Run, v View, r Reader)
 		end, err = a.withResult(ctx, end)
 	}
 	if err == nil {
-		limit := queue.AnswerTimeout
-		if v.NoFollow {
-			limit = glanceAtCopy
-		}
-		end, _ = a.withKeptResult(ctx, end, limit) // Without it, the result stays missing.
+		end, err = a.withLargeResult(ctx, end)
 	}
 	return end, err
 }

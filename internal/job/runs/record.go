@@ -37,7 +37,7 @@ type Details struct {
 	Message   string       `json:"message,omitempty"` // The reason of a failure, if the run in a record lacks its end.
 	Log       *RecordedLog `json:"log,omitempty"`     // Only records have it.
 
-	// MayHaveCopy says that the node offers the result to the queue, because the record cannot hold it.
+	// MayHaveCopy says that the node stores the result beside the record, which cannot hold it.
 	MayHaveCopy bool `json:"may_have_copy,omitempty"`
 }
 
@@ -117,17 +117,22 @@ func RecordOf(id identity.UUID, actor identity.ActorID, by string, spec *job.Spe
 	}}
 	// Copy the references to other runs, such as the parent and the run to wait for.
 	spec.Relate(&record.Run)
-	if isPrivate || spec.Size() > journal.MaxRecordArgs {
-		record.Options = leanOptionsOf(spec)
-	}
 	if isPrivate {
+		record.Options = leanOptionsOf(spec)
 		return record
 	}
 	record.Run.Summary = summaryOf(spec)
 	if spec.Size() <= journal.MaxRecordArgs {
-		record.Args, record.NoArgs = argumentsOf(spec), false
-		// The options serve only a rerun, which also needs the arguments.
-		record.Options = optionsOf(spec)
+		record.Args = argumentsOf(spec)
+	}
+	// The JSON of a program's arguments is larger than they are.
+	record.NoArgs = max(spec.Size(), len(record.Args)) > journal.MaxRecordArgs
+	if record.NoArgs {
+		record.Args = nil
+	}
+	record.Options = optionsOf(spec, record.NoArgs)
+	if record.Options == nil && record.NoArgs {
+		record.Options = leanOptionsOf(spec)
 	}
 	// The history never keeps input, even if it is passed as the argument "stdin".
 	record.HideStdin()

@@ -34,6 +34,8 @@ type options struct {
 	NoInput  bool `json:"no_input,omitempty"`
 	HadInput bool `json:"had_input,omitempty"`
 
+	LargeArgs bool `json:"large_args,omitempty"` // See [HasLargeArguments].
+
 	Inputs      job.Inputs `json:"inputs,omitzero"`
 	HideResults bool       `json:"hide_results,omitempty"`
 
@@ -52,10 +54,10 @@ const maxOptions = 4 << 10
 
 // optionsOf encodes the settings of s that a rerun needs and the rest of the run's record lacks. It returns nil if they
 // are too large, and the run then cannot be repeated.
-func optionsOf(s *job.Spec) []byte {
+func optionsOf(s *job.Spec, hasLargeArgs bool) []byte {
 	o := options{
 		Options: s.Options, Unattended: s.Unattended, Kill: s.Kill, AtOnce: s.AtOnce, NoInput: s.NoInput,
-		Inputs: s.Inputs, HideResults: s.HideResults, Aliases: s.Aliases, Format: s.Format,
+		Inputs: s.Inputs, HideResults: s.HideResults, Aliases: s.Aliases, Format: s.Format, LargeArgs: hasLargeArgs,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true
@@ -117,7 +119,7 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 	switch {
 	// A Partial record lacks the node's report. In any other record, missing arguments were dropped on purpose.
 	case record.NoArgs && !record.Partial:
-		return job.Spec{}, &NotKeptError{"its arguments were not kept: its pool has history: false, they exceed 64 KiB, or the history was full"}
+		return job.Spec{}, &NotKeptError{"its arguments were not kept: its pool has history: false, the history was full, or they exceed 64 KiB and the run has succeeded or was lost outside the queue"}
 	case record.NoArgs, record.Options == nil, json.Unmarshal(record.Options, &o) != nil:
 		return job.Spec{}, &NotKeptError{"the history lacks its request: a node or a registrar of an earlier release had it, or it has too many variables"}
 	case o.Files:

@@ -15,7 +15,7 @@ import (
 
 // failedRecord returns the record of a run that has failed to do spec.
 func failedRecord(spec *job.Spec) journal.RunRecord {
-	return journal.RunRecord{Args: argumentsOf(spec), Options: optionsOf(spec), Run: journal.Run{
+	return journal.RunRecord{Args: argumentsOf(spec), Options: optionsOf(spec, false), Run: journal.Run{
 		ID: identity.New(), State: journal.RunFailed, Endpoint: spec.Endpoint, Label: spec.Label, Batch: spec.Batch, Priority: spec.Priority, Group: spec.Group,
 		Unique: spec.Unique, After: spec.After,
 	}}

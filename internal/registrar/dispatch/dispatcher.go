@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -36,6 +37,10 @@ type Config struct {
 	Takers func() map[identity.NodeID]bool
 	// Room returns how many bytes the waiting runs may take in the store, and whether that outlasts the registrars.
 	Room func() (bytes int64, lasts bool)
+	// Needed returns how many bytes the store spares for open steps. It may be nil.
+	Needed func() store.NeededBytes
+	// MemoryLimit is that of the process, or zero.
+	MemoryLimit int64
 	// Gone carries out the word that a node has ended, and then calls answer, unless it has failed. It must not block.
 	Gone func(g queue.Gone, answer func(queue.Answer))
 	// KeptCancels returns the cancels that clients have left for a silent node. It may be nil.
@@ -220,8 +225,6 @@ func namesTooManyRuns(r queue.Request) bool {
 		return len(r) > journal.MaxPage
 	case queue.Waiters:
 		return len(r) > journal.MaxPage
-	case *queue.OfferResults:
-		return len(r.Copies) > journal.MaxPage
 	case *queue.Exchange:
 		return len(r.Renew) > queue.MaxRenewed
 	}

@@ -72,10 +72,10 @@ var ready = func() chan struct{} {
 	return c
 }()
 
-// needsRound returns a ready channel if work is left over: a bulk change is unfinished, or a dependency of waiting runs
+// needsRound returns a ready channel if work is left over: a bulk change or a conversion is unfinished, or a dependency of waiting runs
 // may have ended. Otherwise it returns nil, which blocks forever in a select.
 func (s *queueState) needsRound() <-chan struct{} {
-	if s.waits.hasDue() || s.bulk.hasWork() {
+	if s.waits.hasDue() || s.bulk.hasWork() || s.results.hasWork() {
 		return ready
 	}
 	return nil
@@ -118,13 +118,6 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	}
 	for _, c := range calls {
 		s.handle(c)
-	}
-	for c, o := range callsOf[*queue.OfferResults](calls) {
-		needs, err := s.results.offer(ctx, o)
-		if err != nil {
-			return err
-		}
-		c.answer.Needs = needs
 	}
 	if err := s.schedules.serve(ctx, calls, isMaintenanceDue); err != nil {
 		return err
@@ -173,6 +166,9 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 // Dependencies are checked before anything changes, because they are looked up in the history, which would miss
 // uncommitted changes.
 func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
+	if err := s.results.work(ctx); err != nil {
+		return err
+	}
 	if err := s.keys.read(ctx, calls); err != nil {
 		return err
 	}
@@ -205,6 +201,7 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 		s.witnesses.poll()
 	}
 	if isMaintenanceDue {
+		s.endLeftRequests()
 		if err := s.maintain(ctx); err != nil {
 			return err
 		}
@@ -237,6 +234,10 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 		return append(ids, queue.SizeID(r.Batch, r.Owner))
 	case *queue.Part:
 		return append(ids, r.ID)
+	case *queue.Piece:
+		return append(ids, r.ID(), r.Content.Run)
+	case queue.FetchPiece:
+		return append(ids, r.ID())
 	case queue.CancelRuns:
 		return append(ids, r.Cancel.Run)
 	case queue.Release:
@@ -288,11 +289,13 @@ func (s *queueState) handle(c *call) {
 		// A run that bypasses the queue reserves its idempotency key.
 		c.answer = s.keys.claim(r.Claim)
 	case *queue.Part:
-		c.answer = s.parts.upload(r, s.roomFor(r))
+		c.answer = s.parts.upload(r, s.freeBytes())
 	case queue.Fetch:
 		c.answer = s.parts.fetch(r.Part)
-	case queue.FindResult:
-		c.answer = s.results.find(r.Run)
+	case *queue.Piece:
+		c.answer = s.round.storePiece(r)
+	case queue.FetchPiece:
+		c.answer = s.fetchPiece(r)
 	case *queue.Exchange:
 		// A node reports results, and gives back runs that it did not start.
 		c.answer = s.applyReports(r)
@@ -314,7 +317,6 @@ func (s *queueState) handle(c *call) {
 		c.answer = s.forecast(r)
 	case queue.Waiters:
 		c.answer.Waits = s.explainWaits(r)
-		c.answer.Unkept = s.results.unkeptFor(r)
 	case queue.StatusQuery:
 		// A sample has only the counts of runs, which may be slightly out of date.
 		c.answer.Status = s.status(r.IsSample)

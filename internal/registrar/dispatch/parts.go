@@ -20,12 +20,10 @@ type partTable struct {
 	round *round
 
 	loose map[identity.UUID]time.Time // The parts that no run names, and since when.
-	// ofResults has the sizes of those loose parts that were uploaded for results in this term.
-	ofResults map[identity.UUID]int
 }
 
 func newPartTable(rd *round) *partTable {
-	return &partTable{round: rd, loose: make(map[identity.UUID]time.Time), ofResults: make(map[identity.UUID]int)}
+	return &partTable{round: rd, loose: make(map[identity.UUID]time.Time)}
 }
 
 // adopt takes a stored part for loose, until a run turns out to name it.
@@ -35,22 +33,7 @@ func (pt *partTable) adopt(n *store.Note) { pt.loose[n.ID] = pt.round.now }
 func (pt *partTable) attach(ids []identity.UUID) {
 	for _, id := range ids {
 		delete(pt.loose, id)
-		delete(pt.ofResults, id)
 	}
-}
-
-// areResult reports whether ids are different loose parts of a result, which has exactly size bytes.
-func (pt *partTable) areResult(ids []identity.UUID, size int) bool {
-	isSeen := make(map[identity.UUID]bool)
-	for _, id := range ids {
-		bytes, isLoose := pt.ofResults[id]
-		if !isLoose || isSeen[id] {
-			return false
-		}
-		isSeen[id] = true
-		size -= bytes
-	}
-	return size == 0 && len(ids) > 0
 }
 
 // areLoose reports whether all of the parts have been uploaded, and still wait for their run.
@@ -61,13 +44,8 @@ func (pt *partTable) areLoose(ids []identity.UUID) bool {
 // upload stores one part of a large request. The part is loose until a run refers to it. Loose parts are limited in
 // number, and at their maximum size must fit into free, the bytes that the queue has left. Each upload restarts the
 // expiry of the request's earlier parts, so that a slow transfer can finish. An empty answer means success.
-//
-// The parts of results count apart from those of requests, so that they keep no start out.
 func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
-	loose := len(pt.loose) - len(pt.ofResults)
-	if p.IsOfResult {
-		loose = len(pt.ofResults)
-	}
+	loose := len(pt.loose)
 	switch {
 	case pt.round.entries[p.ID] != nil:
 		// The part is already stored, so the client repeated its upload.
@@ -79,9 +57,6 @@ func (pt *partTable) upload(p *queue.Part, free int64) queue.Answer {
 	}
 	pt.round.write(&store.Entry{Note: &store.Note{ID: p.ID, Kind: store.NotePart, Data: p.Data}})
 	pt.loose[p.ID] = pt.round.now
-	if p.IsOfResult {
-		pt.ofResults[p.ID] = len(p.Data)
-	}
 	for _, id := range p.Earlier {
 		if _, isLoose := pt.loose[id]; isLoose {
 			pt.loose[id] = pt.round.now
@@ -113,7 +88,6 @@ func (pt *partTable) releaseLoose(ids ...identity.UUID) {
 		if _, isLoose := pt.loose[id]; isLoose {
 			pt.round.deleteNote(&store.Note{ID: id, Kind: store.NotePart})
 			delete(pt.loose, id)
-			delete(pt.ofResults, id)
 		}
 	}
 }

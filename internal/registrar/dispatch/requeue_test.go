@@ -183,12 +183,7 @@ func TestRequest_Q9_ofABegunRunLeavesRoomForOthers(t *testing.T) {
 			w.begins(a, w.add(w.withPart, fifth))
 			w.pass(maintainEvery)
 		}
-		w.hasParts(2)
-		for range 3 {
-			w.begins(a, w.add(w.withPart, fifth, withPlan(queue.Plan{Extras: queue.Extras{RequeueOnDrain: true}})))
-			w.pass(maintainEvery)
-		}
-		w.hasParts(3)
+		w.hasParts(6)
 	})
 }
 

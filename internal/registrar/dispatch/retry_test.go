@@ -230,7 +230,7 @@ func TestRetry_keepsItsRoomInTheQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
 		run := w.begins(w.join("a", "job"), w.add(retries(maxAttempts, 0)))
 		w.newTerm()
-		w.room = maxAttempts * maxAttemptReason
+		w.room = entryCost * 3 / 2
 		w.expect(queue.Full, start())
 		w.ask(cancels(run.ID))
 		w.ask(w.ends(run, journal.RunCanceled))

@@ -119,6 +119,9 @@ func (r recorder) Publish(subject, _ string, data []byte) error {
 	return nil
 }
 
+// maxMemory is how much memory the waiting runs of a world may take.
+const maxMemory = minMemory
+
 // A world drives a queueState round by round. It accepts runs for the name "farm".
 type world struct {
 	*testing.T
@@ -153,6 +156,8 @@ func inWorld(t *testing.T, test func(*world)) {
 			Takers: w.takers,
 			Nodes:  func() (map[identity.NodeID]bool, error) { return nil, uncertain.Because(w.uncertainty) },
 			Room:   func() (int64, bool) { return w.room, true },
+
+			MemoryLimit: 4 * maxMemory,
 		}
 		w.newTerm()
 		test(w)
@@ -332,6 +337,9 @@ func (w *world) is(want string, ids ...identity.UUID) {
 
 func (w *world) hasParts(want int) {
 	w.Helper()
+	for w.queueState.results.hasWork() { // The loop of a dispatcher would begin these rounds by itself.
+		w.round()
+	}
 	got := 0
 	for _, e := range w.entries {
 		if e.Note != nil && e.Note.Kind == store.NotePart && !e.Released {

@@ -43,6 +43,7 @@ type Store interface {
 	Covers(ctx context.Context, owner string) (oldest time.Time, isTrimmed bool, err error)
 
 	Limit() int64
+	Needed() store.NeededBytes
 	Status() store.Status
 	// Replication says who leads, and how far the copies are.
 	Replication() store.Replication

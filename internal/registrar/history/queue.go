@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/process/memlimit"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -25,6 +26,7 @@ func (h *History) serveQueue() error {
 		Store: h, Bus: h.cfg.Bus, Realm: h.cfg.Realm, Name: h.cfg.Self.Name, Logger: h.log, QueueFor: h.cfg.QueueFor,
 		Actors: h.cfg.Actors, Nodes: h.cfg.Nodes, Takers: h.takers, Room: h.queueRoom(), Gone: h.takeGone, Past: past{h.entries},
 		KeptCancels: h.keptCancels, Versions: h.cfg.Versions, Fork: h.cfg.Fork, StoresLeases: h.cfg.StoresLeases, Traces: h.cfg.Traces,
+		Needed: h.entries.Needed, MemoryLimit: memlimit.Get(),
 	}
 	d, err := dispatch.Start(cfg)
 	h.dispatcher.Store(d)

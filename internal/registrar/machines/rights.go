@@ -166,7 +166,7 @@ func allowsQueue(message []byte) bool {
 // request is refused until it is listed here.
 func allowsRequest(r queue.Request) bool {
 	switch r := r.(type) {
-	case queue.Declare, queue.DeclareActors, *queue.Exchange, queue.Fetch, *queue.Gone, *queue.OfferResults: // Doing runs.
+	case queue.Declare, queue.DeclareActors, *queue.Exchange, queue.Fetch, *queue.Gone, *queue.Piece: // Doing runs.
 		return true
 	case *queue.Add, *queue.Part, queue.ClaimKey, queue.Join: // Starting runs.
 		return true
@@ -175,7 +175,7 @@ func allowsRequest(r queue.Request) bool {
 			add := new(queue.Add)
 			return queue.Unmarshal(data, add) == nil && !allowsRequest(add) // The dispatcher refuses one that it cannot read.
 		})
-	case *queue.Await, *queue.Tree, queue.Forecast, queue.FindResult: // Work that is named by its whole id.
+	case *queue.Await, *queue.Tree, queue.Forecast, queue.FetchPiece: // Work that is named by its whole id.
 		return true
 	// The cancel must name a run or a batch. Otherwise it would select all work of an owner.
 	case queue.CancelRuns:

@@ -22,7 +22,6 @@ import (
 
 // A farm has nodes with one worker each, whose jobs take a second, and a node for clients. Its time is virtual.
 type farm struct {
-	logged syncText // The log of the scanners.
 	*testing.T
 	runs.Client
 	cluster  *network

@@ -32,13 +32,12 @@ type dispatcher struct {
 	returned   []queue.Return
 	ended      []journal.RunRecord
 	renewals   int
-	isAway     bool             // It answers nothing.
-	hasVerdict bool             // It renews no run.
-	delay      time.Duration    // How long the answer to a renewal takes.
-	left       int              // How many more runs it says that it has.
-	retries    bool             // No end is final.
-	need       queue.ResultNeed // Its answer for each large result.
-	requests   []queue.Request  // All that it has answered.
+	isAway     bool            // It answers nothing.
+	hasVerdict bool            // It renews no run.
+	delay      time.Duration   // How long the answer to a renewal takes.
+	left       int             // How many more runs it says that it has.
+	retries    bool            // No end is final.
+	requests   []queue.Request // All that it has answered.
 }
 
 func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
@@ -47,7 +46,6 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 	r, _, err := queue.DecodeRequest(data)
 	d.mu.Lock()
 	isAway, delay := d.isAway, d.delay
-	need := d.need
 	d.mu.Unlock()
 	if isAway {
 		return nil, errors.New("no server")
@@ -64,9 +62,6 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 	}
 	if r, ok := r.(*queue.Add); ok {
 		a.Run = new(r.Queued())
-	}
-	if r, ok := r.(*queue.OfferResults); ok {
-		a.Needs = slices.Repeat([]queue.ResultNeed{need}, len(r.Copies))
 	}
 	if len(a.Assigned) > 0 {
 		time.Sleep(d.stall)

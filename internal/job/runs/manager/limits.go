@@ -57,13 +57,17 @@ func (m *Manager) checkRoom(size int) error {
 	switch open := len(m.all) - len(m.ended); {
 	case open >= m.limits.Runs:
 		return fmt.Errorf("%w: this node has %d runs, which is its limit (limits.max_runs)", cluster.ErrBusy, open)
-	case !m.outbox.hasRoom():
+	case !m.hasRoomForEnds():
 		return fmt.Errorf("%w: this node keeps too many ends that no registrar has stored yet (limits.run_memory)", cluster.ErrBusy)
 	case m.argBytes+size > m.limits.Memory:
 		return fmt.Errorf("%w: the arguments of this node's runs would have more than %d bytes (limits.run_memory)", cluster.ErrBusy, m.limits.Memory)
 	}
 	return nil
 }
+
+// hasRoomForEnds reports whether the ends and the large contents that wait for the store leave room for another run. m.mu
+// is held.
+func (m *Manager) hasRoomForEnds() bool { return m.outbox.hasRoom() && m.heldBytes <= m.limits.Memory }
 
 // checkOwner returns an error if the caller by may not start another run with an argument of that size. m.mu is held. A
 // limit of zero means no limit. All callers that belong to one owner share the limits.
@@ -85,7 +89,7 @@ func (m *Manager) checkOwner(by string, size int) error {
 // roomFor returns how many more runs of owner the limits of this node allow. m.mu is held.
 func (m *Manager) roomFor(owner string) int {
 	// The node holds too many results of runs that no registrar has stored yet.
-	if !m.outbox.hasRoom() {
+	if !m.hasRoomForEnds() {
 		return 0
 	}
 	// m.all includes the ended runs, which do not count.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -20,11 +21,13 @@ const maxNamed = 100
 type Losses struct {
 	Ended    []identity.UUID // The runs that it has cut short, and that do not start again.
 	Unstored []identity.UUID // The runs whose ends the registrars have not stored.
+	// The runs whose large results the registrars lack. Only the notes have those of Noted, and nothing has those of Dropped.
+	Noted, Dropped []identity.UUID
 }
 
 // Err names the runs of l, or is nil. areNotesKept says that a later node will find the ends in the notes.
 func (l Losses) Err(areNotesKept bool) error {
-	var ended, unstored error
+	var ended, unstored, results error
 	if len(l.Ended) > 0 {
 		ended = fmt.Errorf("the stop has ended %s for good; such work finishes only in a drain with a longer grace", nameRuns(l.Ended))
 	}
@@ -33,7 +36,15 @@ func (l Losses) Err(areNotesKept bool) error {
 			"check what the work has done, because it counts as lost, and may start again"
 		unstored = fmt.Errorf(text, nameRuns(l.Unstored))
 	}
-	return errors.Join(ended, unstored)
+	dropped := l.Dropped
+	if !areNotesKept {
+		dropped = slices.Concat(dropped, l.Noted)
+	}
+	if len(dropped) > 0 {
+		const text = "the stop has lost the large result of %s, which the servers have not stored and no lasting disk has; queue that work again"
+		results = fmt.Errorf(text, nameRuns(dropped))
+	}
+	return errors.Join(ended, unstored, results)
 }
 
 // nameRuns returns words like "the runs A, B".
@@ -66,6 +77,12 @@ func (m *Manager) Losses() (l Losses) {
 		}
 		if !m.node.Journal().IsReported(r.id) {
 			l.Unstored = append(l.Unstored, r.id)
+		}
+	}
+	l.Dropped = slices.Clone(m.lostResults)
+	for _, r := range m.unstored {
+		if r.large.Kind == queue.OfResult && !slices.Contains(l.Dropped, r.id) {
+			l.Noted = append(l.Noted, r.id)
 		}
 	}
 	for i := range m.consumer.ended {

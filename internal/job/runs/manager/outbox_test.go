@@ -247,24 +247,6 @@ func TestNotes_R11_letASuccessorQueueASnoozedRunAgain(t *testing.T) {
 	})
 }
 
-func TestNotes_R20_getALargeResultUnlessTheQueueHasNoUseForIt(t *testing.T) {
-	t.Parallel()
-	for _, isAway := range []bool{false, true} {
-		withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
-			d := w.emptyQueue()
-			d.need = queue.ResultUnneeded
-			_, err := w.try(largeFill)
-			w.must(err)
-			d.heard()
-			d.change(func() { d.isAway = isAway }) // A step may have been queued since the last answer.
-			w.manager.noteResults(w.Context())
-			if n := len(onDisk().Results); (n == 1) != isAway {
-				w.Errorf("with the dispatcher away: %t, the notes have %d results", isAway, n)
-			}
-		})
-	}
-}
-
 // A slowStore adds a run with a large request to each assignment, and takes long to deliver that request.
 type slowStore struct{ *dispatcher }
 

@@ -22,6 +22,9 @@ const (
 func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
 	r.id = s.ID
 	r.record = runs.RecordOf(s.ID, s.Actor, by, &s.Spec, r.private)
+	if r.assignment == nil && runs.HasLargeArguments(r.record) {
+		r.largeArgs = &s.Spec
+	}
 	r.Run = r.record.Run
 	r.Run.Node = m.node.ID().Node
 	// Kept tells clients that the node has the run's output.
@@ -77,7 +80,7 @@ func (m *Manager) report(r *run) {
 	} else {
 		record.Result, record.Output = r.Result, r.output.lastFrames(withoutText)
 		size := r.output.length - r.output.textLength
-		d.MayHaveCopy = r.hasLargeResult()
+		d.MayHaveCopy = r.Run.State == journal.RunOK && r.isLarge(r.Result)
 		fitsResult := len(r.Result) <= journal.MaxRecordResult || d.MayHaveCopy
 		r.fitsRecord = fitsResult && frames == uint64(len(record.Output)) && size <= journal.MaxRecordOutput
 	}

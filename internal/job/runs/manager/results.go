@@ -2,207 +2,183 @@ package manager
 
 import (
 	"context"
-	"errors"
-	"slices"
+	"log/slog"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file gives the queue the results that are too large for the history, if steps wait for them (R20). A step may be
-// queued at any time, so the node keeps offering a result for as long as it has it.
+// This file stores what is too large for the record of a run (R20): its result, or the arguments of one that has not
+// succeeded. The dispatcher has the arguments of a queued run itself.
 
 const (
-	// The pause between two offers of a result doubles within these bounds, because most results never get a step.
-	offerPause, maxOfferPause = 2 * time.Second, 16 * time.Second
-	// Limit (runs): Large results that a stopping node leaves in its state directory: {bytes}. It uploads the others if the
-	// servers answer, and otherwise logs an error for each for which a step is known to wait.
-	maxNotedResults = 2 * queue.MaxKeptResult
-	// lastOfferTimeout is how long a stopping node waits for the needs before it writes its notes. Docker kills a
-	// container ten seconds after it has told it to stop.
-	lastOfferTimeout = 2 * time.Second
-	diskTimeout      = 10 * time.Second // How long a failing disk may put off the uploads.
-	// Limit (runs): Time in which a stopping node uploads the large results for which steps wait: {}. It leaves the rest in
-	// its state directory, and the next node there uploads them.
+	storePause = 2 * time.Second // After a try that has failed.
+	// findTimeout is how long the end of a run, or the stop of the node, waits for a dispatcher. Docker kills a container
+	// ten seconds after it has told it to stop.
+	findTimeout = 2 * time.Second
+	diskTimeout = 10 * time.Second // How long a failing disk may put off the uploads.
+	// Limit (runs): Time in which a stopping node stores the large results that the servers still lack: {}. It leaves the
+	// rest in its state directory, for the next node there. Without one, it names their runs and exits with 1.
 	uploadTimeout = time.Minute
 )
 
-// A largeResult is the state of a result that the node offers to the queue. The manager's lock guards it.
-type largeResult struct {
-	// held keeps the result until the queue has it or does not want it, because the cache may drop it at any time.
-	// The held results take at most as much again as the cache, unless there is only one. A further one may be dropped,
-	// which the node logs as an error if a step waits for it.
-	held         []byte
-	need         queue.ResultNeed // The last one that was known.
-	isLogged     bool             // The log has said that the queue cannot keep it.
-	isWrittenOff bool             // It is dropped, and the queue has answered since.
+// A largeResult is a content that the history does not have yet. It does not change.
+type largeResult = queue.Content
+
+// isLarge reports whether result, which is that of r, is stored beside its record.
+func (r *run) isLarge(result []byte) bool { return len(result) > journal.MaxRecordResult && !r.private }
+
+// storeLarge tries to store the large content of r, whose work has given the answer a. It does so before the end, so that
+// whoever sees the end can do without this node. While the servers are away, the content is stored later.
+func (m *Manager) storeLarge(r *run, a *answer) {
+	hasFailed := a.err != nil || a.end.Exit != nil && a.end.Exit.Status != 0
+	m.mu.Lock()
+	isOpen := !r.state.isFinal() // Otherwise the stop of the node has ended it.
+	if isOpen && r.isLarge(a.end.Result) {
+		m.hold(r, queue.OfResult, a.end.Result)
+	} else if isOpen && hasFailed && !a.isRefusal() {
+		m.holdArguments(r)
+	}
+	content := r.large
+	m.mu.Unlock()
+	if isOpen && content != nil {
+		_ = m.upload(m.stopped, r, content) // The content stays held.
+	}
 }
 
-// hasLargeResult reports whether r, which is just ending, has a result for the queue. The manager's lock is held.
-func (r *run) hasLargeResult() bool {
-	return len(r.Result) > journal.MaxRecordResult && !r.private && r.Run.State == journal.RunOK
+// hold keeps data until the history has it. The node takes no runs while it holds more than [Limits].Memory. m.mu is held.
+func (m *Manager) hold(r *run, kind queue.ContentKind, data []byte) {
+	r.large = &queue.Content{Run: r.id, Kind: kind, Data: data, By: r.Run.By, Batch: r.Run.Batch, Ancestors: r.Run.Ancestors}
+	m.unstored = append(m.unstored, r)
+	m.heldBytes += len(data)
 }
 
-// holdResult begins the offers if r, which is just ending, has a large result. m.mu is held.
+// holdArguments holds the large arguments of r, unless it has none or has done so. m.mu is held.
+func (m *Manager) holdArguments(r *run) {
+	if r.largeArgs != nil {
+		m.hold(r, queue.OfArguments, runs.KeptArguments(r.largeArgs))
+		r.largeArgs = nil
+	}
+}
+
+// release gives up the content of r, if it has one. m.mu is held.
+func (m *Manager) release(r *run) {
+	if r.large != nil {
+		m.heldBytes -= len(r.large.Data)
+		m.unstored, r.large = without(m.unstored, r), nil
+	}
+}
+
+// holdResult leaves to the background what the history still needs of r, which is just ending. m.mu is held.
 func (m *Manager) holdResult(r *run) {
-	if !r.hasLargeResult() {
-		return
+	hasSucceeded := r.Run.State == journal.RunOK
+	if r.large != nil && hasSucceeded != (r.large.Kind == queue.OfResult) {
+		m.release(r)
 	}
-	r.large = new(largeResult)
-	if m.heldBytes == 0 || m.heldBytes+len(r.Result) <= m.limits.Memory {
-		r.large.held = r.Result
-		m.heldBytes += len(r.Result)
+	if !hasSucceeded {
+		m.holdArguments(r)
 	}
-	chans.Signal(m.newResults)
+	r.largeArgs = nil
+	if r.large != nil {
+		chans.Signal(m.newResults)
+	}
 }
 
-// release leaves l to the cache. m.mu is held.
-func (m *Manager) release(l *largeResult) {
-	m.heldBytes -= len(l.held)
-	l.held = nil
-}
+func (*Manager) forgetResult(*run) {}
 
-// forgetResult ends the offers of the result of r. m.mu is held.
-func (m *Manager) forgetResult(r *run) {
-	if r.large == nil {
-		return
+// upload stores the content of r. It gives that up if nothing shows that the cluster has a store, because contents would
+// otherwise pile up.
+func (m *Manager) upload(ctx context.Context, r *run, content *queue.Content) error {
+	finding, stop := lag.WithTimeout(ctx, findTimeout)
+	defer stop()
+	err := m.dispatcher.Find(finding)
+	if err == nil {
+		err = m.dispatcher.StoreContent(ctx, m.node.ID().Node, content)
 	}
-	if r.large.need == queue.ResultWanted && m.stopped.Err() == nil { // After the stop, the notes have it.
-		queue.Result{Run: r.id}.LogRefusal(m.log)
+	hasStore := r.assignment != nil || m.dispatcher.HasAnswered()
+	if err != nil && hasStore {
+		return err
 	}
-	m.release(r.large)
-	r.large = nil
-}
-
-// largeResults returns the runs with large results for which selects returns true, and these results.
-func (m *Manager) largeResults(selects func(*run) bool) (all []*run, results []queue.Result) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, r := range m.all {
-		if r.large == nil || r.large.isWrittenOff || !selects(r) {
-			continue
-		}
-		data := r.output.result
-		if data == nil {
-			data = r.large.held
-		}
-		all, results = append(all, r), append(results, queue.Result{Run: r.id, Data: data})
+	if r.large == content {
+		m.release(r)
 	}
-	return all, results
+	return nil
 }
 
-// noteNeeds records what the queue has said about the results of all. err is the error of that offer.
-func (m *Manager) noteNeeds(all []*run, results []queue.Result, needs []queue.ResultNeed, err error) {
+// unstoredContents returns the ended runs whose contents the history lacks, and these contents.
+func (m *Manager) unstoredContents() (all []*run, contents []*queue.Content) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	for _, r := range m.unstored {
+		if r.state.isFinal() {
+			all, contents = append(all, r), append(contents, r.large)
+		}
+	}
+	return all, contents
+}
+
+// uploadAll stores the contents of ended runs, up to the first failure.
+func (m *Manager) uploadAll(ctx context.Context) error {
+	all, contents := m.unstoredContents()
 	for i, r := range all {
-		l, need := r.large, needs[i]
-		if errors.Is(err, queue.ErrNoQueue) { // Then no step can wait.
-			need = queue.ResultUnneeded
-		}
-		if l == nil || need == queue.ResultUnknown {
-			continue
-		}
-		l.need, l.isWrittenOff = need, results[i].Data == nil
-		if !need.IsOpen() {
-			m.release(l)
-		}
-		if need == queue.ResultRefused && !l.isLogged {
-			l.isLogged = true
-			results[i].LogRefusal(m.log)
+		if err := m.upload(ctx, r, contents[i]); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
-// offerResults offers each large result at once, and then at intervals until the queue has it, or ctx is done.
+// offerResults stores the contents for which the servers were away, until ctx is done.
 func (m *Manager) offerResults(ctx context.Context) {
-	var again <-chan time.Time
-	for pause := offerPause; ; {
-		select {
-		case <-m.newResults:
-			pause = offerPause
-		case <-again:
-			pause = min(2*pause, maxOfferPause)
-		case <-ctx.Done():
-			return
-		}
-		again = nil
-		offered, _ := m.saveResults(ctx, func(r *run) bool { return r.large.need != queue.ResultKept })
-		if offered > 0 { // The next offer also repeats what has failed.
-			again = time.After(pause)
+	for awaitSignal(ctx, m.newResults) {
+		if m.uploadAll(ctx) != nil && sleep.For(ctx, storePause) == nil {
+			chans.Signal(m.newResults)
 		}
 	}
 }
 
-// saveResults offers the selected results, uploads the wanted ones, and returns the number of all.
-func (m *Manager) saveResults(ctx context.Context, selects func(*run) bool) (offered int, _ error) {
-	all, results := m.largeResults(selects)
-	needs, err := m.dispatcher.KeepResults(ctx, m.node.ID().Node, results)
-	m.noteNeeds(all, results, needs, err)
-	return len(all), err
-}
-
-// noteResults briefly offers all results of a stopping node, and writes those to the notes that the queue may need. That
-// includes kept ones, whose copies a dispatcher of release 0.6.0 removes. It returns the runs of those results.
-func (m *Manager) noteResults(ctx context.Context) []*run {
-	all, results := m.largeResults(func(*run) bool { return true })
-	asking, stop := lag.WithTimeout(ctx, lastOfferTimeout)
+// noteResults writes the contents that the history lacks to the notes, and reports whether the disk has them.
+func (m *Manager) noteResults(ctx context.Context) bool {
+	_, contents := m.unstoredContents()
+	ctx, stop := context.WithTimeout(ctx, diskTimeout)
 	defer stop()
-	needs, err := m.dispatcher.NeedsOf(asking, m.node.ID().Node, results)
-	m.noteNeeds(all, results, needs, err)
-	noted, left := m.chooseNoted(all, results, needs)
-	writing, stop := context.WithTimeout(ctx, diskTimeout)
-	defer stop()
-	m.outbox.notes.LeaveResults(writing, left)
-	return noted
+	return m.outbox.notes.LeaveResults(ctx, contents)
 }
 
-// chooseNoted returns those of all, and of their results, that go into the notes. needs are from the last offer.
-func (m *Manager) chooseNoted(all []*run, results []queue.Result, needs []queue.ResultNeed) (noted []*run, left []queue.Result) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	room := maxNotedResults
-	for i, r := range all {
-		// Without a queue, the notes would pile up. An earlier answer proves that there is one, and so does a queued run.
-		hasQueue := r.assignment != nil || r.large != nil && r.large.need != queue.ResultUnknown
-		mayBeNeeded := needs[i] == queue.ResultWanted || needs[i] == queue.ResultUnknown && hasQueue
-		size := len(results[i].Data)
-		if !mayBeNeeded || size == 0 {
-			continue
-		}
-		if size <= min(room, queue.MaxKeptResult) {
-			noted, left = append(noted, r), append(left, results[i])
-			room -= size
-		}
-	}
-	return noted, left
-}
-
-// leaveResults saves the results of a stopping node: first in its notes, and then in the queue if that wants them.
+// leaveResults saves the contents of a stopping node: first in its notes, and then in the history. It waits for absent
+// servers only if the notes lack them.
 func (m *Manager) leaveResults() {
 	ctx, stop := context.WithTimeout(context.Background(), uploadTimeout)
 	defer stop()
-	noted := m.noteResults(ctx)
-	isWanted := func(r *run) bool { return r.large.need == queue.ResultWanted }
-	wanted, _ := m.largeResults(isWanted)
-	_, err := m.saveResults(ctx, isWanted)
-	// The uploads of other nodes may take the room for a moment.
-	for errors.Is(err, cluster.ErrBusy) && sleep.For(ctx, offerPause) == nil {
-		_, err = m.saveResults(ctx, isWanted)
+	isNoted := m.noteResults(ctx)
+	err := m.uploadAll(ctx)
+	for err != nil && !isNoted && sleep.For(ctx, storePause) == nil {
+		err = m.uploadAll(ctx)
 	}
-	rest, unsaved := m.largeResults(isWanted)
-	for i, r := range rest {
-		if !slices.Contains(noted, r) {
-			unsaved[i].LogRefusal(m.log)
-		}
-	}
-	hasUnknown := slices.ContainsFunc(noted, func(r *run) bool { return !slices.Contains(wanted, r) })
-	if len(rest) == 0 && !hasUnknown {
+	if err == nil {
 		m.outbox.notes.LeaveResults(ctx, nil)
+	} else if !isNoted {
+		m.loseUnstored(err)
+	}
+}
+
+// loseUnstored reports the contents that end with the node because of err.
+func (m *Manager) loseUnstored(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.unstored {
+		// Log: The node has stopped while the servers were away, and could not write to a state directory. So the large
+		// `content` of `run`, which is its result or its arguments, is gone. Queue the work again.
+		m.log.Error("content of a run is lost", slog.String("run", r.id.String()), slog.String("content", r.large.Kind.String()), slog.Any("error", err))
+		if r.large.Kind == queue.OfResult {
+			m.lostResults = append(m.lostResults, r.id)
+		}
 	}
 }

@@ -1,19 +1,26 @@
 package manager
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/journal"
 )
 
 var largeFill = job.Spec{Endpoint: "fill", Arg: []byte(strconv.Itoa(journal.MaxRecordResult)), Unattended: runs.Forever}
 
-func TestResults_R20_areOfferedOnlyIfLargeAndNotPrivate(t *testing.T) {
+func TestResults_R20_areStoredBeforeTheEndIfLargeAndNotPrivate(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		job.Spec
@@ -24,26 +31,102 @@ func TestResults_R20_areOfferedOnlyIfLargeAndNotPrivate(t *testing.T) {
 		"small":   {job.Spec{Endpoint: "fill", Arg: []byte("1")}, false, false},
 	} {
 		inWorld(t, Limits{}, func(w *world) {
-			d := w.offerSpec(c.Spec, func(d *dispatcher) { d.waiting.Private, d.need = c.isPrivate, queue.ResultUnneeded })
+			d := w.offerSpec(c.Spec, func(d *dispatcher) { d.waiting.Private = c.isPrivate })
 			d.heard()
-			if len(requestsOf[*queue.OfferResults](d)) > 0 != c.want {
-				w.Errorf("a %s result is offered: %t", name, !c.want)
+			if len(requestsOf[*queue.Piece](d)) > 0 != c.want {
+				w.Errorf("a %s result is stored: %t", name, !c.want)
+			}
+			all := requestsOf[queue.Request](d)
+			end := slices.IndexFunc(all, func(r queue.Request) bool { x, ok := r.(*queue.Exchange); return ok && len(x.Ended) > 0 })
+			if slices.ContainsFunc(all[end:], func(r queue.Request) bool { _, ok := r.(*queue.Piece); return ok }) {
+				w.Errorf("a %s result follows the end", name)
 			}
 		})
 	}
 }
 
-// The programs of release 0.6.0 cannot read the copy that the queue has.
-func TestResults_holdUpADrainEvenIfTheQueueHasThem(t *testing.T) {
+func TestResults_R20_holdUpNoDrain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		w.keepHistory()
-		w.emptyQueue().need = queue.ResultKept
+		w.emptyQueue()
 		_, err := w.try(largeFill)
 		w.must(err)
 		begun := time.Now()
-		if err := w.manager.Drain(w.Context()); err != nil || time.Since(begun) < keepUnread/2 {
-			w.Errorf("the drain returns %v after %v, although nobody has read the result", err, time.Since(begun))
+		if err := w.manager.Drain(w.Context()); err != nil || time.Since(begun) > keepUnread/2 {
+			w.Errorf("the drain returns %v after %v, although the history has the result", err, time.Since(begun))
 		}
 	})
+}
+
+// endWhileAway lets a run end with a large result while the dispatcher is away.
+func (w *world) endWhileAway() *dispatcher {
+	d := w.emptyQueue()
+	w.must(w.manager.dispatcher.Find(w.Context()))
+	d.change(func() { d.isAway = true })
+	_, err := w.try(largeFill)
+	w.must(err)
+	time.Sleep(time.Minute)
+	return d
+}
+
+func TestResults_R20_waitForTheServersAndKeepOutFurtherRuns(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{Memory: journal.MaxRecordResult / 2}, func(w *world) {
+		d := w.endWhileAway()
+		if _, err := w.try(largeFill); !errors.Is(err, cluster.ErrBusy) {
+			w.Errorf("a further run gets %v, want a refusal", err)
+		}
+		time.Sleep(2 * keepEnded)
+		d.change(func() { d.isAway = false })
+		time.Sleep(time.Minute)
+		if len(requestsOf[*queue.Piece](d)) == 0 {
+			w.Error("the result is not stored")
+		}
+		_, err := w.try(largeFill)
+		w.must(err)
+	})
+}
+
+func TestResults_R20_areNotedOrNamedAtAStopWithoutServers(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		w.endWhileAway()
+		w.manager.leaveResults()
+		l := w.manager.Losses()
+		if n := len(onDisk().Results); n != 1 || len(l.Noted) != 1 || l.Err(true) != nil {
+			w.Errorf("the notes have %d results, and the losses are %+v", n, l)
+		}
+		if err := (Losses{Noted: l.Noted}).Err(false); err == nil {
+			w.Error("notes on a disk that does not last count as a result")
+		}
+	})
+	inWorld(t, Limits{}, func(w *world) {
+		w.endWhileAway()
+		w.manager.leaveResults()
+		if l := w.manager.Losses(); len(l.Dropped) != 1 || !strings.Contains(fmt.Sprint(l.Err(true)), l.Dropped[0].String()) {
+			w.Errorf("without notes, the losses are %+v, want the result", l)
+		}
+	})
+}
+
+func TestArguments_R20_ofAnUnqueuedRunAreStoredIfItFails(t *testing.T) {
+	t.Parallel()
+	for _, failure := range []error{nil, errors.New("no")} {
+		inWorld(t, Limits{}, func(w *world) {
+			d := w.emptyQueue()
+			p, err := w.far.Spawn(w.Context(), "read", cluster.Func[string, int]("read").Serve(func(context.Context, string) (int, error) {
+				time.Sleep(time.Second)
+				return 0, failure
+			}))
+			w.must(err)
+			w.actor = w.Node.Portal(p.ID())
+			_, err = w.try(job.Spec{Endpoint: "read", Arg: []byte(strconv.Quote(strings.Repeat("x", journal.MaxRecordArgs))), Unattended: runs.Forever})
+			w.must(err)
+			time.Sleep(time.Minute)
+			if pieces := requestsOf[*queue.Piece](d); len(pieces) == 1 != (failure != nil) {
+				w.Errorf("after the failure %v, %d pieces are stored", failure, len(pieces))
+			}
+		})
+	}
 }

@@ -78,8 +78,7 @@ func (m *Manager) holdsUpDrain(r *run) bool {
 	if r.isRead || time.Since(r.Run.Ended) >= keepUnread {
 		return false
 	}
-	// The servers may have a copy of a large result, but the programs of release 0.6.0 cannot read that.
-	if r.large != nil {
+	if r.large != nil { // The servers are away.
 		return true
 	}
 	// The history record is too small for the output, or the journal has yet to deliver it, or the dispatcher has yet
@@ -137,7 +136,8 @@ func (m *Manager) CancelAll(why error) {
 // isAwaited reports whether a stopping node waits for the work of r to end, before it gives r an end. The manager's lock is
 // held.
 func (r *run) isAwaited() bool {
-	return r.holdsUpOthers() || !r.state.isFinal() && r.tracker.IsFinishing()
+	isFinishing := r.tracker.IsFinishing() || r.large != nil // The work has returned, and its result is being stored.
+	return r.holdsUpOthers() || !r.state.isFinal() && isFinishing
 }
 
 // holdsUpOthers reports whether the end of r may let another run or attempt begin. Any queued run may be set to start
@@ -169,7 +169,7 @@ func (m *Manager) hasNone(selects func(*run) bool) bool {
 // Leave is called after [Manager.CancelAll], and gives every remaining run an end. It first waits for work whose end
 // lets other runs begin: in local pools until ctx is done, which means that the pools stopped, and then for
 // groupTimeout. A run that is still working becomes lost if a retry, or a run with the same Group or Unique, must not
-// overlap with it. Finally Leave saves the large results for which steps wait, and waits briefly for the registrars to
+// overlap with it. Finally Leave saves the large results that the history lacks, and waits briefly for the registrars to
 // store the records.
 func (m *Manager) Leave(ctx context.Context) {
 	m.await(ctx, func() bool {

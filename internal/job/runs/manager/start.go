@@ -190,6 +190,7 @@ func (m *Manager) do(r *run, s *runs.StartRequest, awaitsWork bool) {
 	}
 	r.closePrinted()
 	m.unguard(r, &s.Spec, &a)
+	m.storeLarge(r, &a)
 	m.finish(r, a)
 }
 

@@ -83,7 +83,7 @@ type Left struct {
 	IsComplete bool
 	Ends       []journal.RunRecord
 	Requeues   map[identity.UUID]*queue.Requeue     // For those of Ends that are snoozes.
-	Results    []queue.Result                       // Those of [File.LeaveResults].
+	Results    []*queue.Content                     // Those of [File.LeaveResults].
 	Begun      map[identity.UUID]*journal.RunRecord // The runs without an end, as [File.Begin] has got them.
 
 	realm, cluster string // Those of its Config.

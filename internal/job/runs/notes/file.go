@@ -42,7 +42,7 @@ type File struct {
 	syncDue     map[identity.UUID]uint64 // By run, the number of a recent note that must be synced.
 	written     uint64                   // How many are written, or are known to be missing from a file that says so.
 	synced      uint64                   // How many are synced.
-	results     []queue.Result           // For the header.
+	results     []*queue.Content         // For the header.
 	lastResults uint64                   // How often there were new ones.
 	keptResults uint64                   // The value of lastResults that the file on disk has.
 	failure     error                    // Why the file must be written anew, or nil.
@@ -87,11 +87,11 @@ func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}
 // power cut does not turn a refused run into a lost one.
 func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
 
-// LeaveResults replaces the results, which the queue may need and has not got. It waits until they would outlast a power
-// cut, or ctx is done. The disk may keep earlier ones if there are none now.
-func (f *File) LeaveResults(ctx context.Context, results []queue.Result) {
+// LeaveResults replaces the large results and arguments that the history lacks. It waits until they would outlast a power
+// cut, or ctx is done, and reports whether they would. The disk may keep earlier ones if there are none now.
+func (f *File) LeaveResults(ctx context.Context, results []*queue.Content) bool {
 	if f == nil {
-		return
+		return false
 	}
 	f.mu.Lock()
 	if len(results) > 0 {
@@ -101,6 +101,7 @@ func (f *File) LeaveResults(ctx context.Context, results []queue.Result) {
 	f.mu.Unlock()
 	chans.Signal(f.mustWrite)
 	_ = f.await(ctx, nil, func() bool { return f.hasResults() || f.failure != nil }) // Close tries again.
+	return !f.lacksResults()
 }
 
 // hasResults reports whether the disk has the current results. f.mu is held.

@@ -34,9 +34,9 @@ type header struct {
 	Realm      string                `cbor:"2,keyasint,omitempty"`
 	Provenance provenance.Provenance `cbor:"3,keyasint"`
 	Cluster    string                `cbor:"4,keyasint,omitempty"`
-	// Results are too large for their records, and steps may wait for them. Release 0.6.0 would take a new kind of note
+	// Results are too large for their records, and the history lacks them. Release 0.6.0 would take a new kind of note
 	// for damage.
-	Results []queue.Result `cbor:"5,keyasint,omitempty"`
+	Results []*queue.Content `cbor:"5,keyasint,omitempty"`
 }
 
 // A note replaces all earlier ones about its run.

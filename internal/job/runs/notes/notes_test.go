@@ -280,7 +280,7 @@ func TestFile_hasResultsBeforeItIsClosed(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir()
 	f := create(dirAt(path))
-	f.LeaveResults(t.Context(), []queue.Result{{Run: identity.New(), Data: make([]byte, 2*slack)}})
+	f.LeaveResults(t.Context(), []*queue.Content{{Run: identity.New(), Data: make([]byte, 2*slack)}})
 	f.crash()
 	if left := only(t, dirAt(path)); len(left.Results) != 1 || f.needsRewrite() {
 		t.Errorf("the notes have %d results, and need a rewrite: %t", len(left.Results), f.needsRewrite())

@@ -196,7 +196,7 @@ func (f *File) rewrite() bool {
 // install writes a header and frames, the encoded records of runs, to a temporary file, and renames that to f.path. The
 // file is locked and synced first, so that other nodes never see it unlocked or incomplete. In a directory that the
 // user chose, install also reserves room, so that running work can still be recorded when the disk is full.
-func (f *File) install(frames [][]byte, results []queue.Result) (disk *os.File, length int64, err error) {
+func (f *File) install(frames [][]byte, results []*queue.Content) (disk *os.File, length int64, err error) {
 	if err := os.MkdirAll(f.dir.cfg.Path, 0o700); err != nil {
 		return nil, 0, err
 	}

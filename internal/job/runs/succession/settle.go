@@ -36,7 +36,7 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		return nil
 	}
 	// The results come first, because an end lets the steps begin that read them.
-	if err := s.deliverResults(ctx, q, p); err != nil {
+	if err := deliverResults(ctx, q, p); err != nil {
 		return fmt.Errorf("deliver its large results: %w", err)
 	}
 	if !p.areRunsSettled {
@@ -45,9 +45,6 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 		}
 		p.areRunsSettled = true
 	}
-	if len(p.Results) > 0 {
-		return errOldServers
-	}
 	// After a reboot, the notes prove that the processes are gone.
 	if !errors.Is(p.killErr, process.ErrCannotTell) {
 		s.discard(p)
@@ -55,27 +52,16 @@ func (s *Successor) settle(ctx context.Context, q *queue.Client, self identity.N
 	return nil
 }
 
-var errOldServers = errors.New("a server of release 0.6.0 keeps the queue from taking its large results; upgrade all servers")
-
-// deliverResults offers the results of p, and leaves those in p.Results whose need is still unknown.
-func (s *Successor) deliverResults(ctx context.Context, q *queue.Client, p *predecessor) error {
-	needs, err := q.KeepResults(ctx, p.Node, p.Results)
-	var rest []queue.Result
-	for i, r := range p.Results {
-		if needs[i] == queue.ResultRefused {
-			r.LogRefusal(s.log)
-		} else if needs[i].IsOpen() {
-			rest = append(rest, r)
+// deliverResults stores the large contents that p has left.
+func deliverResults(ctx context.Context, q *queue.Client, p *predecessor) error {
+	for ; len(p.Results) > 0; p.Results = p.Results[1:] {
+		if c := p.Results[0]; c != nil { // Damaged notes may have a null.
+			if err := q.StoreContent(ctx, p.Node, c); err != nil {
+				return err
+			}
 		}
 	}
-	p.Results = rest
-	if err == nil && len(rest) > 0 && p.Age() > awaitUpgrade {
-		// Log: A server has stayed at release 0.6.0 for a day, so the node has given up these large `results` of its
-		// predecessor `node`. Steps that read them fail.
-		s.log.Error("large results of an earlier node are dropped", slog.String("node", p.Node.String()), slog.Int("results", len(rest)))
-		p.Results = nil
-	}
-	return err
+	return nil
 }
 
 // settleRuns is the part of settle that follows the results, apart from removing the notes.

@@ -48,8 +48,6 @@ const (
 	killTimeout = 5 * time.Second
 	// roundPause is the pause between attempts, and between looks for nodes that have died beside this one.
 	roundPause = 2 * time.Second
-	// awaitUpgrade is how long notes stay for their large results while a server is too old for these.
-	awaitUpgrade = 24 * time.Hour
 )
 
 // A Successor settles the notes of one directory. It is not safe for concurrent use.

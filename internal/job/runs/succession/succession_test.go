@@ -35,7 +35,6 @@ type scene struct {
 	level   int
 	refusal queue.Refusal // Of a Gone.
 	killErr error
-	needs   []queue.ResultNeed // Nil is the answer of release 0.6.0.
 	log     *slog.Logger
 
 	realm, cluster string // Of the successor.
@@ -75,9 +74,8 @@ func (s *scene) Request(_ context.Context, _ string, data []byte) ([]byte, error
 		} else {
 			a.Refusal = queue.Unknown
 		}
-	case *queue.OfferResults:
-		s.steps = append(s.steps, fmt.Sprint("offer ", r.Copies[0].Run[0]))
-		a.Needs = s.needs
+	case *queue.Piece:
+		s.steps = append(s.steps, fmt.Sprint("store ", r.Content.Run[0]))
 	case *queue.Gone:
 		s.answers--
 		s.steps, a.Refusal = append(s.steps, "gone"), s.refusal
@@ -222,21 +220,15 @@ func TestSuccessor_deliversASnoozeWithItsRequest(t *testing.T) {
 	})
 }
 
-func TestSuccessor_offersLargeResultsBeforeTheEnds(t *testing.T) {
+func TestSuccessor_storesLargeResultsBeforeTheEnds(t *testing.T) {
 	t.Parallel()
 	inScene(t, func(s *scene) {
 		s.stoppedAfter(func(f *notes.File) {
 			f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}}, nil)
-			f.LeaveResults(s.t.Context(), []queue.Result{{Run: identity.UUID{1}, Data: []byte("large")}})
+			f.LeaveResults(s.t.Context(), []*queue.Content{{Run: identity.UUID{1}, Data: []byte("large")}})
 		})
-		s.takes("offer 1, ok 1, return 3, gone, offer 1") // The notes stay for a dispatcher that knows the offer.
-		var logged strings.Builder
-		s.needs, s.log = []queue.ResultNeed{queue.ResultRefused}, slog.New(slog.NewTextHandler(&logged, nil))
-		s.takes("offer 1, ok 1, return 3, gone")
+		s.takes("store 1, ok 1, return 3, gone")
 		s.takes("")
-		if !strings.Contains(logged.String(), `level=ERROR msg="result is too large`) {
-			t.Errorf("the log lacks the refusal: %s", &logged)
-		}
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -65,5 +67,5 @@ func (s *Store) evictCalls(ctx context.Context, usages []*usage) error {
 		excess += u.Total
 	}
 	// Each step takes up to a 16th of the share from the largest account. Without an excess, nothing is removed.
-	return s.remove(ctx, usages, excess, store.CallShare(s.cfg.Size)/16)
+	return s.remove(ctx, usages, excess, store.CallShare(s.cfg.Size)/16, []pgtype.UUID{})
 }

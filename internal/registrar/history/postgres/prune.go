@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -52,7 +53,7 @@ func (s *Store) keepPruning() {
 		}
 		s.noteIndexWait(s.life)
 		ctx, stop := context.WithTimeout(s.life, maintenanceTimeout)
-		s.recordProblem(&s.health.pruneErr, s.pruneIfDue(ctx))
+		s.recordProblem(&s.health.pruneErr, errors.Join(s.pruneIfDue(ctx), s.countNeeded(ctx)))
 		stop()
 	}
 }
@@ -92,14 +93,19 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 		usages, err = pgx.CollectRows(rows, pgx.RowToAddrOfStructByPos[usage])
 		return err
 	})
+	if err != nil {
+		return time.Since(start), err
+	}
+	needed, err := s.findNeeded(ctx)
 	counting = time.Since(start)
 	if err != nil {
 		return counting, err
 	}
-	if err := s.expire(ctx, usages); err != nil {
+	needed.spare(usages)
+	if err := s.expire(ctx, usages, needed.ids); err != nil {
 		return counting, err
 	}
-	if err := errors.Join(s.evictCalls(ctx, usages), s.evict(ctx, usages)); err != nil {
+	if err := errors.Join(s.evictCalls(ctx, usages), s.evict(ctx, usages, needed.ids)); err != nil {
 		return counting, err
 	}
 	var total int64
@@ -127,11 +133,15 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 
 // expire removes the entries that did not change within the age limit, and subtracts them from usages, the byte counts
 // of each account, which usually stands for one owner. expire records the cutoff first, so that the history never
-// claims to reach back further than it does.
-func (s *Store) expire(ctx context.Context, usages []*usage) error {
+// claims to reach back further than it does. The rows needed become half as old instead, so that a restore takes them, too.
+func (s *Store) expire(ctx context.Context, usages []*usage, needed []pgtype.UUID) error {
 	var before time.Time
 	const begin = `UPDATE tandem_meta SET expired = greatest(expired, now() - $1::interval) RETURNING now() - $1::interval`
 	if err := s.background.Query(ctx, begin, s.cfg.Age).Scan(&before); err != nil {
+		return err
+	}
+	const renew = `UPDATE tandem_entries SET changed = now() - $3::interval WHERE id = ANY ($1) AND NOT pinned AND changed < $2`
+	if _, err := s.background.Exec(ctx, renew, needed, before, s.cfg.Age/2); err != nil {
 		return err
 	}
 	sql := `
@@ -167,14 +177,14 @@ func firstBytes(size, condition string) string {
 	) summed WHERE before < $2`
 }
 
-// These remove about $2 bytes of the account $1, and return how many, and of how many rows.
+// These remove about $2 bytes of the account $1, except for the rows $3, and return how many, and of how many rows.
 var (
 	evictBodies = `
-		WITH first AS (` + firstBytes(bodySize, `account = $1 AND NOT pinned AND body IS NOT NULL`) + `),
+		WITH first AS (` + firstBytes(bodySize, `account = $1 AND NOT pinned AND body IS NOT NULL AND `+isUnneeded) + `),
 		gone AS (UPDATE tandem_entries SET body = NULL WHERE id = ANY (ARRAY (SELECT id FROM first)))
 		SELECT coalesce(sum(size), 0), count(*) FROM first`
 	evictEntries = `
-		WITH first AS (` + firstBytes(entrySize, isRemovable) + `),
+		WITH first AS (` + firstBytes(entrySize, isRemovable+` AND `+isUnneeded) + `),
 		gone AS (DELETE FROM tandem_entries WHERE id = ANY (ARRAY (SELECT id FROM first)) RETURNING changed),
 		loss AS (SELECT max(changed) AS newest, count(*) AS n FROM gone HAVING count(*) > 0 AND $1 NOT LIKE '/%'), -- Not routine ends or calls.
 		meta AS (UPDATE tandem_meta SET evicted = greatest(evicted, newest), evictions = evictions + n FROM loss),
@@ -186,7 +196,7 @@ var (
 
 // evict removes what exceeds the size limit: first the events about routine stops of actors, such as idle ones, and
 // then the data of the owner who uses most. Failed calls have a limit of their own, and are left out.
-func (s *Store) evict(ctx context.Context, usages []*usage) error {
+func (s *Store) evict(ctx context.Context, usages []*usage, needed []pgtype.UUID) error {
 	usages = slices.DeleteFunc(slices.Clone(usages), (*usage).isOfCalls)
 	var total, removable, routine int64
 	// Bodies and Plain are the removable bytes in the arguments, results and output of runs, and in the entries
@@ -199,7 +209,7 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 	}
 	// Excess spares a minimum of history, but lets all routine events go. Small steps spread the loss over accounts of
 	// similar size.
-	return s.remove(ctx, usages, store.Excess(s.cfg.Size, total, removable, routine), s.cfg.Size/128)
+	return s.remove(ctx, usages, store.Excess(s.cfg.Size, total, removable, routine), s.cfg.Size/128, needed)
 }
 
 // remove frees excess bytes from the accounts in usages, most of which stand for one owner. It begins with the account
@@ -207,7 +217,7 @@ func (s *Store) evict(ctx context.Context, usages []*usage) error {
 // a time, so that accounts of similar size share the loss. An account loses the arguments, results and output of runs
 // (Bodies) before whole entries (Plain). If a statement frees nothing, the remaining rows are locked or protected, and
 // are not tried again.
-func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64) error {
+func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64, needed []pgtype.UUID) error {
 	for excess > 0 {
 		u := slices.MaxFunc(usages, byWeight)
 		sql, removable := evictEntries, &u.Plain
@@ -219,7 +229,7 @@ func (s *Store) remove(ctx context.Context, usages []*usage, excess, step int64)
 			return nil
 		}
 		var size, rows int64
-		if err := s.background.Query(ctx, sql, u.Account, min(excess, step)).Scan(&size, &rows); err != nil {
+		if err := s.background.Query(ctx, sql, u.Account, min(excess, step), needed).Scan(&size, &rows); err != nil {
 			return err
 		}
 		// The status counts evicted failed calls separately.

@@ -262,8 +262,9 @@ func encode(e *store.Entry) (encodedHead, encodedBody []byte) {
 		h.NoArgs, h.NoResult = lean.Record.NoArgs, lean.Record.NoResult
 		lean.Record.NoArgs, lean.Record.NoResult = r.NoArgs, r.NoResult
 		lean.Record.Cut = r.Cut
-	// A note holds other data, such as a schedule. Only a piece of a large request (NotePart) goes into the body.
-	case e.Note != nil && e.Note.Kind == store.NotePart && len(e.Note.Data) > 0:
+	// A note holds other data, such as a schedule. Only a part of a large request, or a piece of a large content, goes
+	// into the body.
+	case (e.IsNote(store.NotePart) || e.IsNote(store.NotePiece)) && len(e.Note.Data) > 0:
 		n := *e.Note
 		encodedBody = store.Marshal(body{Data: n.Data})
 		lean.Note, n.Data = &n, nil

@@ -209,6 +209,9 @@ func (s *Store) Backup(ctx context.Context, w io.Writer, b store.Backup) error {
 // Limit returns how many bytes the file may use.
 func (s *Store) Limit() int64 { return s.file.Limit() }
 
+// Needed returns how many bytes the local file spares for open steps.
+func (s *Store) Needed() store.NeededBytes { return s.file.Needed() }
+
 // HasUnbegun reports whether the local file may have a queued run that did not start yet.
 func (s *Store) HasUnbegun() bool { return s.file.HasUnbegun() }
 

@@ -112,7 +112,11 @@ func (f *file) shrink(remove func(*txn, *budget) error) (more bool, err error) {
 	// tried. The budget keeps a single transaction short.
 	for n := maxWrites; n > 0; n = max(n/4, min(n-1, 5)) {
 		b := budget{n, 4 * maxBytes}
-		if err = f.update(func(t *txn) error { return remove(t, &b) }); !f.lacksRoom(err) {
+		err = f.update(func(t *txn) error {
+			t.cachedNeeds = &f.needs
+			return remove(t, &b)
+		})
+		if !f.lacksRoom(err) {
 			return b.isSpent(), err
 		}
 		_ = f.spendReserve() // If even this fails, a smaller transaction may still fit.

@@ -69,14 +69,20 @@ func (t *txn) isOccupied(s slot, e *item) bool {
 	if e == nil || e.stamp != s.stamp || e.owner() != s.owner {
 		return false
 	}
-	isBody := s.class == openArgs || s.class == output
+	isBody := s.isOfBody(e)
 	return slices.Contains(e.classes(&t.state), s.class) && (!isBody || t.Bucket(bucketBodies).Get(s.id[:]) != nil)
+}
+
+// isOfBody reports whether s, which is a slot of e, stands only for the body of a run.
+func (s slot) isOfBody(e *item) bool {
+	return e.Record != nil && (s.class == openArgs || s.class == output)
 }
 
 // vacate frees what the row s of the eviction index stands for, and deducts the freed bytes from b, the work that the
 // transaction may still do. The row of a body removes only the run's arguments, result and output. An entry whose
 // idempotency key expired merely loses its protection from eviction, unless it served only to reserve that key (Claim).
-// isWhole reports that a whole entry was removed.
+// What a step
+// needs is spared. isWhole reports that a whole entry was removed.
 func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	// classes is the number of classes of stored data, so this sum covers all of it.
 	before := bytesBelowClass(t.state.Bytes, classes)
@@ -86,11 +92,13 @@ func (t *txn) vacate(s slot, b *budget) (isWhole bool, err error) {
 	// The row was stale, and occupant dealt with it.
 	case e == nil:
 		return false, err
-	case s.class == openArgs || s.class == output:
-		return false, t.deleteBody(s.id)
 	// Indexing the entry again moves it to the unprotected class plain.
 	case s.class == keyed && e.Claim == nil:
 		return false, t.addToUsage(e)
+	case t.isNeeded(e):
+		return false, t.spare(e)
+	case s.isOfBody(e):
+		return false, t.deleteBody(s.id)
 	}
 	return true, t.remove(s.id, e)
 }
@@ -152,8 +160,8 @@ func (t *txn) evict(size int64, isOfCalls bool, b *budget) error {
 	}
 	// The next victim sorts last.
 	slices.SortFunc(owners, byWeight)
-	// classes is the number of classes, so these sums cover all entries.
-	for goal := bytesBelowClass(t.state.Bytes, classes) - size; len(owners) > 0 && bytesBelowClass(t.state.Bytes, classes) > goal && !b.isSpent(); {
+	// What is spared for a step counts as freed, so that the caller works out the size again.
+	for goal := bytesBelowClass(t.state.Bytes, keyed) - size; len(owners) > 0 && bytesBelowClass(t.state.Bytes, keyed) > goal && !b.isSpent(); {
 		u, err := t.evictOne(owners[len(owners)-1], b)
 		if err != nil {
 			return err
@@ -185,6 +193,10 @@ func (t *txn) recount() {
 func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	// Classes are numbered from the least valuable. The caller ensures that a removable one has bytes.
 	c := class(slices.IndexFunc(u.bytes[:], func(n int64) bool { return n > 0 }))
+	// A run that ends without a report of its node needs the stored arguments for a retry by hand.
+	if c == openArgs && u.bytes[output] > u.bytes[openArgs] {
+		c = output
+	}
 	s, ok := t.oldestSlot(u.owner, c)
 	// The usage counts bytes for which the index has no row, so it is damaged. Correct it.
 	if !ok {
@@ -193,6 +205,7 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 		return u, nil
 	}
 	isWhole, err := t.vacate(s, b)
+	isSpared := t.usage(u.owner).aside > u.aside
 	// The stamp is the time from which an item's age counts. For the body of an unfinished run, which does not age, it
 	// is in the far future.
 	stamp := min(s.stamp, t.state.Clock.Now)
@@ -201,7 +214,7 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	// of finished runs, and routine has failed calls and the events of normal ends. isWhole says that an entry was
 	// removed, and not just its body. The body of an unfinished run may come back, because its node reports it again.
 	switch {
-	case c == output:
+	case c == output && !isSpared:
 		u.stripped = max(u.stripped, stamp)
 	case isWhole && c == routine:
 		u.evicted = max(u.evicted, stamp)

@@ -38,6 +38,7 @@ type file struct {
 	missing   *missingSet     // Gets the entries that are unreadable.
 	wake      chan<- struct{} // Signals the writer.
 	fullSince moment          // When the disk became full, or zero. It belongs to the writer.
+	needs     needsCache
 
 	reads         atomic.Int64                // Of entries, since the pages were last released.
 	fullDiskLimit atomic.Int64                // The limit that a full disk sets, or zero.
@@ -46,7 +47,8 @@ type file struct {
 
 	mu     sync.Mutex // Guards what follows.
 	state  state
-	ticked time.Time // When the clock of state was right.
+	ticked time.Time   // When the clock of state was right.
+	needed NeededBytes // It is replaced, and never changed.
 }
 
 // snapshot advances the file's clock to the present, and returns a copy of the file's state.

@@ -129,6 +129,9 @@ type txn struct {
 	damaged   []Change // Those that were unreadable.
 	ends      []*Entry // The runs that it has ended.
 
+	cachedNeeds *needsCache // Set in a transaction that removes entries.
+	needs       *Needs      // Nil until they are asked for.
+
 	opened       []openedBucket
 	changedUsage map[owner]usage // What saveUsage has yet to write.
 }

@@ -33,6 +33,7 @@ const (
 	byTree   = "a" // The hash of an ancestor of a run.
 	byCall   = "f" // The hash of a word of a failed call, or of nothing.
 	byNote   = "t" // Nothing. Its entries are the notes that are not released.
+	byStep   = "d" // Nothing. Its entries are the open runs that wait for other work, or have done so.
 
 	// Only runs with a sort id have these; see sorted.go.
 	bySortID = "p" // Another keyword, and the sort id.
@@ -121,6 +122,9 @@ func (e *Entry) keywords() (all []keyword) {
 		// Only an unfinished run on a node has this keyword.
 		if on := e.nodeKeyword(); on != "" {
 			all = append(all, on)
+		}
+		if e.IsStep() {
+			all = append(all, byStep)
 		}
 		// A repeated request finds the run by its idempotency key, if it has one.
 		if key := e.Record.Key; key != (journal.Hash{}) {

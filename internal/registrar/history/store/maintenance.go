@@ -14,6 +14,7 @@ type maintenance struct {
 	expireAt   time.Time
 	scrubAt    time.Time // When the next step of scrub is due.
 	scrub      scrub
+	review     review
 	endSalvage func() // Nil without a salvage into file.
 }
 
@@ -24,10 +25,24 @@ func (c *maintenance) stop() {
 	}
 }
 
+// hasAside reports whether the file has entries that were set aside for steps.
+func (c *maintenance) hasAside() bool {
+	if c.file == nil {
+		return false
+	}
+	c.file.mu.Lock()
+	defer c.file.mu.Unlock()
+	return len(c.file.needed) > 0
+}
+
 // await waits until a task is due, wake is signaled, or ctx is done.
 func (c *maintenance) await(ctx context.Context, wake <-chan struct{}) {
+	pause := min(time.Until(c.expireAt), time.Until(c.scrubAt))
+	if c.hasAside() {
+		pause = min(pause, time.Until(c.review.dueAt))
+	}
 	select {
-	case <-time.After(min(time.Until(c.expireAt), time.Until(c.scrubAt))):
+	case <-time.After(pause):
 	case <-wake:
 	case <-ctx.Done():
 	}
@@ -42,6 +57,7 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 	if c.file != f {
 		c.stop()
 		*c = maintenance{file: f, expireAt: now, scrubAt: now}
+		f.countNeeded()
 		if f.snapshot().IsSalvaging {
 			// The file replaces a damaged one, whose readable entries are now copied. Record the new file's write
 			// result first, or the salvage would see the old file's failure and pause.
@@ -57,6 +73,12 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 	if !isBusy && failure == nil && f.snapshot().Tallied != maxID {
 		failure = f.update((*txn).tallyMore)
 		chans.Signal(s.wake)
+	}
+	if failure == nil && c.hasAside() && !now.Before(c.review.dueAt) {
+		var more bool
+		more, failure = c.review.step(f)
+		isBusy = isBusy || more
+		f.countNeeded()
 	}
 	// Removing comes also after a failure, because it makes room on a full disk.
 	isExpiryDue, isFailing := !now.Before(c.expireAt), failure != nil
@@ -92,6 +114,9 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 		// output of old runs provides them.
 		if !hasEvicted && f.isFragmented(failure) {
 			hasEvicted, err = f.removeBodies()
+		}
+		if hasEvicted {
+			f.countNeeded()
 		}
 		isBusy = isBusy || hasEvicted
 	}

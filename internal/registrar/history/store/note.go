@@ -18,6 +18,8 @@ type Note struct {
 	Owner    string          `cbor:"6,keyasint,omitempty"` // Whom it counts against.
 	Expiry   Expiry          `cbor:"7,keyasint,omitempty"` // Read it with [Entry.Expiry].
 	List     journal.TraceID `cbor:"8,keyasint,omitzero"`  // The id under which the summary of a cancel is found.
+	// ResultOf is set for a piece of a large result, which stays while a step needs that run.
+	ResultOf *Lineage `cbor:"9,keyasint,omitempty"`
 }
 
 // A NoteKind says what the data of a note is.
@@ -25,7 +27,7 @@ type NoteKind uint8
 
 // The kinds of notes.
 const (
-	NotePart          NoteKind = iota + 1 // A piece of a large request or result.
+	NotePart          NoteKind = iota + 1 // A piece of a large request.
 	NotePool                              // A name for which runs are accepted.
 	NoteBatch                             // The limit or the pause of a batch.
 	NoteSize                              // The size of a batch. It is never released, and ages as a run that has ended does. See also links.go.
@@ -40,7 +42,8 @@ const (
 	NoteStreaks                           // The latest failures of functions. Registrars write it, and the dispatcher ignores it.
 	NoteCall                              // The record of a failed call.
 	NoteCancelSummary                     // One version of the summary of a cancel.
-	NoteResult                            // It names the parts of a large result for which a step waits. It stays until it is released.
+	NoteResult                            // It names parts that are about to become pieces. It stays until it is released.
+	NotePiece                             // A piece of a result, or of arguments, that a record has no room for.
 )
 
 // An Expiry says when the limits of the history remove a note. So a store also handles kinds that it does not know.
@@ -52,6 +55,7 @@ const (
 	ExpiresAsRun                   // It ages as a run that has ended does.
 	ExpiresFirst                   // It also ages, and a full store removes it before anything of a run.
 	ExpiresAsCall                  // It also ages, and takes its room from [CallShare].
+	ExpiresAsContent               // It also ages, and a full store removes it with the arguments, results and output of runs.
 )
 
 // AsNote returns the note that e is, or that it stands for in the form of an earlier release. Otherwise, and if e is nil,

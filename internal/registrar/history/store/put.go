@@ -37,6 +37,7 @@ func (t *txn) put(next *Entry) (changed bool, err error) {
 	if next.Age > 0 && !e.IsPinned() {
 		u := t.usage(e.owner())
 		isGone := e.stamp < t.state.Expired || e.stamp <= u.evicted
+		isGone = isGone || e.Expiry() == ExpiresAsContent && e.stamp <= u.stripped
 		holds := e.HasKey() && t.state.holdsKey(e.stamp)
 		// A claim is removed as soon as its key expires. One that gave its key up (Released) ages like other entries.
 		wasRemoved := isGone || e.Claim != nil && !e.Released

@@ -105,11 +105,12 @@ func (t *txn) isIndexed(key []byte) bool {
 	own := t.state.classOf(e.Entry, e.stamp)
 	// A slot is a row of the eviction index, and its class decides when the entry may be evicted. The class keyed
 	// protects entries that hold an idempotency key. If the key just expired, the slot may still be in that class.
-	if !hasSlot(own) && !hasSlot(keyed) {
+	isAside := e.stamp != neverAges && hasSlot(pinned) // That slot also counts the body.
+	if !hasSlot(own) && !hasSlot(keyed) && !isAside {
 		return false
 	}
 	// The body of a run, if there is one, has a slot of its own.
-	isBodyCounted := hasSlot(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil
+	isBodyCounted := isAside || hasSlot(bodyClass(e.stamp)) || t.Bucket(bucketBodies).Get(key) == nil
 	return isBodyCounted && t.hasChangeRow(e) &&
 		!slices.ContainsFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(indexRow(of, id)) == nil })
 }
@@ -138,7 +139,7 @@ func (t *txn) addRows(key []byte) error {
 	lacking := slices.DeleteFunc(e.keywords(), func(of keyword) bool { return t.index(of).Get(indexRow(of, e.ID())) != nil })
 	// Add the rows for search and eviction. If e reserves an idempotency key for a run, the key is copied to the run's
 	// record, because e expires before the key may be reused.
-	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.addToUsage(e), t.passKey(e))
+	return cmp.Or(t.reindex(e.ID(), nil, lacking), t.removeFromUsage(e), t.addToUsage(e), t.passKey(e))
 }
 
 // isChangeUsed reports whether a row of the bucket changes is current. That bucket maps the number of each entry's last

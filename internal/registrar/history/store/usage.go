@@ -21,10 +21,10 @@ type class byte
 const (
 	routine  class = iota // An event of a routine end. Or a failed call, whose owner has nothing else.
 	openArgs              // The body of an open run. Its node reports it again with the next state.
-	output                // The body of a run that is over.
+	output                // The body of a run that is over, or a piece of its large content.
 	plain                 // Any other entry.
 	keyed                 // An entry that holds a key. The size limit removes neither this class nor the next.
-	pinned                // An open run without a key, or a cancel that waits for its node.
+	pinned                // An open run without a key, a cancel that waits for its node, or what a step needs (needed.go).
 	classes
 )
 
@@ -100,6 +100,8 @@ func (s *state) classOf(e *Entry, stamp moment) class {
 	// The entry does not age, like an open run.
 	case stamp == neverAges:
 		return pinned
+	case e.Expiry() == ExpiresAsContent:
+		return output
 	// Routine events, which have the zero owner, and failed calls are the least valuable.
 	case e.owner() == owner{}, e.Expiry() == ExpiresAsCall:
 		return routine
@@ -146,6 +148,7 @@ type usage struct {
 	bytes [classes]int64
 	// The newest entry and the newest body that the size limit has removed.
 	evicted, stripped moment
+	aside             int64 // The part of the class pinned that was set aside for steps.
 }
 
 // usageOf decodes the usage of an owner from a list of varints. Missing or negative numbers read as zero. The list has
@@ -162,6 +165,7 @@ func usageOf(of owner, value []byte) usage {
 		u.bytes[c] = next()
 	}
 	u.evicted, u.stripped = moment(next()), moment(next())
+	u.aside = next()
 	return u
 }
 
@@ -221,7 +225,7 @@ func (t *txn) putUsage(u usage) error {
 		return t.Bucket(bucketUsage).Delete(u.owner[:])
 	}
 	var value []byte
-	for _, n := range append(u.bytes[:], int64(u.evicted), int64(u.stripped)) {
+	for _, n := range append(u.bytes[:], int64(u.evicted), int64(u.stripped), u.aside) {
 		value = binary.AppendVarint(value, n)
 	}
 	return t.Bucket(bucketUsage).Put(u.owner[:], value)
@@ -261,6 +265,9 @@ func (t *txn) setSlot(s slot, size int) (err error) {
 	}
 	u := t.usage(s.owner)
 	u.bytes[s.class] = max(u.bytes[s.class]+delta, 0)
+	if s.isAside() {
+		u.aside = max(u.aside+delta, 0)
+	}
 	t.state.Bytes[s.class] = max(t.state.Bytes[s.class]+delta, 0)
 	t.setUsage(u)
 	return nil
@@ -318,6 +325,9 @@ func (e *item) classes(s *state) []class {
 	}
 	if e.Record != nil {
 		all = append(all, bodyClass(e.stamp))
+	}
+	if e.stamp != neverAges { // It may have been set aside.
+		all = append(all, pinned)
 	}
 	return all
 }

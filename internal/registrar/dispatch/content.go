@@ -1,0 +1,54 @@
+package dispatch
+
+import (
+	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+// This file stores and serves the pieces of the contents that are too large for the records of their runs (Q37).
+
+// storePiece stores a piece that a node has sent. The round must have read the piece and its run.
+func (rd *round) storePiece(p *queue.Piece) queue.Answer {
+	c := &p.Content
+	if len(c.Data) > queue.MaxPart || len(c.Data) == 0 {
+		return refusal(queue.Invalid, "a piece has from 1 to %d bytes", queue.MaxPart)
+	}
+	// The store may not have heard yet of a run that has started without the queue.
+	r := &journal.Run{ID: c.Run, By: c.By, Batch: c.Batch, Ancestors: c.Ancestors}
+	if e := rd.runAt(c.Run); e != nil {
+		r = &e.Record.Run
+		isFromRequest := c.Kind == queue.OfArguments && r.Stored
+		if r.Node.UUID != p.Node || isFromRequest {
+			return refusal(queue.Invalid, "that node does not have the %v of run %v", c.Kind, c.Run)
+		}
+	}
+	rd.writePiece(p, r)
+	return queue.Answer{}
+}
+
+// writePiece writes p, which belongs to the run r. It replaces a piece that the round has read.
+func (rd *round) writePiece(p *queue.Piece, r *journal.Run) {
+	n := &store.Note{ID: p.ID(), Kind: store.NotePiece, Expiry: store.ExpiresAsContent, Owner: r.By, Data: queue.Marshal(p)}
+	n.Revision = rd.clockRevision()
+	if old := rd.entries[n.ID]; old != nil && old.Note != nil {
+		n.Revision = max(n.Revision, old.Note.Revision+1)
+	}
+	if p.Content.Kind == queue.OfResult {
+		n.ResultOf = store.LineageOf(r)
+	}
+	rd.write(&store.Entry{Note: n})
+}
+
+// fetchPiece answers f. The round must have read the piece.
+func (s *queueState) fetchPiece(f queue.FetchPiece) queue.Answer {
+	// The store may have the end of a run a moment before the dispatcher notices it.
+	isEnding := f.Kind == queue.OfArguments && s.retries.of(f.Run) != nil
+	if isEnding || s.results.has(f.Run) {
+		return queue.Answer{More: true}
+	}
+	if e := s.round.entries[f.ID()]; e != nil && e.IsNote(store.NotePiece) && len(e.Note.Data) > 0 {
+		return queue.Answer{Data: e.Note.Data}
+	}
+	return refusal(queue.Unknown, "the history does not have the %v of run %v", f.Kind, f.Run)
+}
