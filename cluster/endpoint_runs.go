@@ -44,9 +44,17 @@ func (e Endpoint) WithPrefetch(on bool) Endpoint {
 	})
 }
 
-// AtLeastOnce returns the same endpoint, whose runs are safe to repeat. They are retried after an error, after the stop
-// of their node, and about a minute after a crash, and they wait for a deploy. It is short for [Endpoint.WithDefaults] with
-// only [RunOptions.AtLeastOnce]. Other defaults override its values, in any order. Calls are never repeated.
+// AtMostOnce returns the same endpoint, whose runs do not start again after the stop or the crash of their node. It is
+// short for [Endpoint.WithDefaults] with only [RunOptions.AtMostOnce].
+//
+// The endpoint of an entity cannot have it, and the entity fails to start with [ErrMisuse]. Set it for each run there.
+func (e Endpoint) AtMostOnce() Endpoint {
+	return e.WithDefaults(RunOptions{AtMostOnce: true})
+}
+
+// AtLeastOnce returns the same endpoint, whose runs are retried after an error, too, and about a minute after their
+// machine has fallen silent. It is short for [Endpoint.WithDefaults] with only [RunOptions.AtLeastOnce]. Other defaults
+// override its values, in any order. Calls are never repeated.
 //
 // The endpoint of an entity cannot have it, and the entity fails to start with [ErrMisuse]. Set it for each run there.
 func (e Endpoint) AtLeastOnce() Endpoint {
@@ -54,35 +62,36 @@ func (e Endpoint) AtLeastOnce() Endpoint {
 }
 
 // WithRetries returns the same endpoint, whose failed runs are repeated so many times. It is short for
-// [Endpoint.WithDefaults] with only Retries. Calls are never repeated.
+// [Endpoint.WithDefaults] with only Retries. Zero means [Endpoint.AtMostOnce]. Calls are never repeated.
 //
 // With package worker, the handler learns its attempt (JobOf), reports progress (Report), forbids a retry (NoRetry),
 // asks for a later one (Retry), or runs again later without one (Snooze).
 func (e Endpoint) WithRetries(retries int) Endpoint {
 	return e.WithDefaults(RunOptions{Retries: retries}).withPolicy(func(p *goworker.Policy) error {
 		// In RunOptions, zero is unset. Here it overrides the preset, but still keeps an earlier number otherwise.
-		if retries == 0 && (p.IsAtLeastOnce || p.Defaults.Retries == 0) {
+		if retries == 0 && (p.Defaults.AtLeastOnce || p.Defaults.Retries == 0) {
 			p.Defaults.Retries = -1
 		}
 		return nil
 	})
 }
 
-// WithDefaults returns the same endpoint with options for the runs that do not set them. o may have AtLeastOnce,
-// Retries, RetryOn, DeployWait, RetryDelay, RequeueOnDrain, Timeout and LostAfter, and its zero fields keep earlier
-// defaults. With another option or a bad value, spawning the actor fails with [ErrMisuse].
+// WithDefaults returns the same endpoint with options for the runs that do not set them. o may have AtMostOnce,
+// AtLeastOnce, Retries, RetryOn, DeployWait, RetryDelay, RequeueOnDrain, Timeout and LostAfter, and its zero fields keep
+// earlier defaults. With another option or a bad value, spawning the actor fails with [ErrMisuse].
 //
-// Go cannot kill a goroutine. Attempts do not overlap as long as the handler returns within its CancelGrace after a
-// cancel, and its process is not frozen.
+// Go cannot kill a goroutine. So the next attempt waits until the handler has returned, unless its node is cut off or
+// frozen for longer than the lease.
 func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		plain, err := o.plain()
 		p.Defaults = plain.Over(&p.Defaults)
-		if o.AtLeastOnce {
-			p.IsAtLeastOnce = true
-			p.Defaults.SetAtLeastOnce("")
+		p.IsAtLeastOnce = p.Defaults.AtLeastOnce
+		if _, wrong := p.Defaults.Parse(); err == nil && wrong != nil { // An earlier default may contradict o.
+			err = fmt.Errorf("%w: %w", ErrMisuse, wrong)
 		}
-		return cmp.Or(o.checkOnly("WithDefaults", "AtLeastOnce", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout", "LostAfter"), err)
+		return cmp.Or(o.checkOnly("WithDefaults", "AtMostOnce", "AtLeastOnce", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait",
+			"Timeout", "LostAfter"), err)
 	})
 }
 
@@ -101,9 +110,6 @@ func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 			return fmt.Errorf("%w: it declares two schedules: add the second with Func.Schedule", ErrMisuse)
 		}
 		o, wrong := s.Options.plain()
-		if s.Options.AtLeastOnce {
-			o.SetAtLeastOnce("")
-		}
 		p.Schedule = &goworker.Schedule{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Unique: o.Unique, ExpiresIn: o.ExpiresIn}
 		o.Unique, o.ExpiresIn = "", 0
 		p.Schedule.Options = o

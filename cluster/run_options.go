@@ -15,30 +15,33 @@ import (
 // RunOptions say when and how a run works; see [Func.Queue]. A zero field means what the endpoint declares, or else the
 // cluster's default.
 type RunOptions struct {
-	// AtLeastOnce says that the job is safe to repeat. The run is then retried after an error, after the stop of its node,
-	// and about a minute after a crash, and it waits for a deploy. It stands for Retries 25, RetryOn "error,drained,lost",
-	// RequeueOnDrain, LostAfter 45 seconds and DeployWait one hour. Each of these fields that is not zero overrides its
-	// value, so RequeueOnDrain stays on.
-	//
-	// The run has these values whatever its endpoint declares. [Endpoint.AtLeastOnce] sets it for all runs.
+	// AtMostOnce says that the job is not safe to repeat. Without it, the run starts again after the stop of its node, and
+	// up to three times after a crash. It cannot stand beside AtLeastOnce, RequeueOnDrain or a positive Retries.
+	// [Endpoint.AtMostOnce] sets it for all runs.
+	AtMostOnce bool
+	// AtLeastOnce has the run retried after an error, too, and about a minute after its machine has fallen silent. It
+	// stands for Retries 25 and LostAfter 45 seconds, whatever the endpoint declares. These fields override its values.
+	// [Endpoint.AtLeastOnce] sets it for all runs.
 	AtLeastOnce bool
 
-	// Retries is how many attempts may follow the first. If negative, none does, whatever the endpoint declares.
+	// Retries is how many attempts may follow errors and crashes. A negative number means AtMostOnce.
 	Retries int
-	// RetryOn lists the ends after which the run is tried again, out of "error,timeout,drained,lost".
+	// RetryOn lists all ends after which the run is tried again, out of "error,timeout,drained,lost". If empty, it has all
+	// but "timeout". Errors and timeouts also need Retries.
 	RetryOn string
 	// RetryDelay is the pause before the first retry. Later pauses are longer.
 	RetryDelay time.Duration
-	// RequeueOnDrain queues the run again if the stop of its node cancels it. That neither needs nor uses up a retry.
+	// RequeueOnDrain queues the run again if the stop of its node cancels it, even if RetryOn or Retries says otherwise.
 	RequeueOnDrain bool
 	// DeployWait is how long the run waits for a deploy, if no live actor has its endpoint or can decode its argument.
-	// It is at most 6 days. If negative, the run does not wait, whatever the endpoint declares. Entities do not have it.
+	// It is an hour by default. If negative, the run does not wait, whatever the endpoint declares.
 	DeployWait time.Duration
 
 	// Timeout limits each attempt. Time in the queue does not count.
 	Timeout time.Duration
 	// LostAfter is how long an attempt may go on while its node reaches no server: from 10 seconds to 6 days, or
-	// negative for ever. The attempt is then canceled, and counts as lost.
+	// negative for ever. The attempt is then canceled, and counts as lost. The default is 15 minutes, and for ever with
+	// AtMostOnce.
 	LostAfter time.Duration
 
 	// Delay makes the run wait for so long, and At until that time. Set at most one. A time in the past means now.
@@ -87,9 +90,9 @@ type Schedule struct {
 	Timezone string
 	// Overlap is what a tick does while the last run has not ended: "skip", "wait" or "replace". If empty, it skips.
 	Overlap string
-	// Options may have AtLeastOnce, Retries, RetryOn, RetryDelay, RequeueOnDrain, DeployWait, Timeout, LostAfter, Priority,
-	// Label, ExpiresIn and Unique. Others are [ErrMisuse]. With Unique, Overlap applies to any open run of the owner with
-	// that text, and cannot be "replace".
+	// Options may have AtMostOnce, AtLeastOnce, Retries, RetryOn, RetryDelay, RequeueOnDrain, DeployWait, Timeout, LostAfter,
+	// Priority, Label, ExpiresIn and Unique. Others are [ErrMisuse]. With Unique, Overlap applies to any open run of the
+	// owner with that text, and cannot be "replace".
 	Options RunOptions
 
 	_ [0]func()
@@ -97,7 +100,7 @@ type Schedule struct {
 
 // checkForSchedule returns an error if o sets a field that a schedule cannot have.
 func (o *RunOptions) checkForSchedule() error {
-	return o.checkOnly("a schedule", "AtLeastOnce", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout",
+	return o.checkOnly("a schedule", "AtMostOnce", "AtLeastOnce", "Retries", "RetryOn", "RetryDelay", "RequeueOnDrain", "DeployWait", "Timeout",
 		"LostAfter", "Priority", "Label", "ExpiresIn", "Unique")
 }
 
@@ -111,14 +114,14 @@ func (o *RunOptions) checkOnly(what string, fields ...string) error {
 	return nil
 }
 
-// plain returns o for a request or a declaration, and checks it. The caller applies AtLeastOnce.
+// plain returns o for a request or a declaration, and checks it.
 func (o *RunOptions) plain() (runopt.Plain, error) {
 	plain := runopt.Plain{
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
 		Delay: max(0, o.Delay), At: o.At.UTC(), ExpiresIn: o.ExpiresIn,
 		Priority: o.Priority, Group: o.Group, Replace: o.Replace, Label: o.Label,
 		Unique: o.Unique, IdempotencyKey: o.IdempotencyKey, AfterTree: o.AfterTree,
-		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain,
+		UniqueWhile: o.UniqueWhile, RequeueOnDrain: o.RequeueOnDrain, AtLeastOnce: o.AtLeastOnce, AtMostOnce: o.AtMostOnce,
 	}
 	if plain.At.Unix() <= 0 { // The queue refuses such a time, and it is due anyway.
 		plain.At = time.Time{}

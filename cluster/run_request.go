@@ -88,9 +88,6 @@ func (r *runRequest) withOptions(o *RunOptions) *runRequest {
 		r.options = o
 		r.Options, r.err = o.plain()
 	}
-	if o.AtLeastOnce {
-		r.Options.SetAtLeastOnce(r.Actor)
-	}
 	return r
 }
 

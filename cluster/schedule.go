@@ -90,6 +90,7 @@ func scheduleInfos(schedules []runapi.Schedule) (all []ScheduleInfo) {
 		options := RunOptions{
 			Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, DeployWait: o.DeployWait, Timeout: o.Timeout, LostAfter: o.LostAfter,
 			Priority: o.Priority, Label: o.Label, RequeueOnDrain: o.RequeueOnDrain, Unique: o.Unique, ExpiresIn: o.ExpiresIn,
+			AtLeastOnce: o.AtLeastOnce, AtMostOnce: o.AtMostOnce,
 		}
 		all = append(all, ScheduleInfo{
 			Name: s.Name, Paused: s.Paused, Next: s.Next, LastRun: idText(s.LastRun),

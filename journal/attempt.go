@@ -41,13 +41,14 @@ func (r *Run) Earlier() []Attempt {
 	return *r.Attempts
 }
 
-// MayRetry reports whether r has a retry left. Then only the queue can tell whether the end of its attempt is final.
-func (r *Run) MayRetry() bool { return r.Retries >= max(r.Attempt, 1) }
+// MayRetry reports whether another attempt of r may follow. Then only the queue can tell whether the end of its attempt
+// is final.
+func (r *Run) MayRetry() bool { return r.IsRepeatable || r.Retries >= max(r.Attempt, 1) }
 
 // Inherit copies what the queue has decided about the attempts, times and relatives of a run.
 func (r *Run) Inherit(from *Run) {
 	r.Attempt, r.Attempts = from.Attempt, from.Attempts
-	r.Retries = from.Retries
+	r.Retries, r.IsRepeatable = from.Retries, from.IsRepeatable
 	r.NotBefore, r.Expires = from.NotBefore, from.Expires
 	r.Unique, r.Schedule = from.Unique, from.Schedule
 	r.Parent, r.Ancestors = from.Parent, from.Ancestors

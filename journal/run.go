@@ -88,6 +88,9 @@ type Run struct {
 	CanceledAfter string `json:"-" cbor:"47,keyasint,omitempty"`
 
 	Format string `json:"format,omitempty" cbor:"48,keyasint,omitempty" doc:"How its caller has written the argument: plain, go, go-durations, or tandem-values for the tags of Python functions. Releases up to 0.6 leave this out."`
+
+	// IsRepeatable says that the queue may start the run again after a drain or a loss, although it has no retry left.
+	IsRepeatable bool `json:"-" cbor:"49,keyasint,omitempty"`
 }
 
 // The states of a [Run].

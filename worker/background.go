@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,55 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
-	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
-
-// Defaults are options of the queued runs of an endpoint. A run can override each. Empty
-// fields are not set, and texts are as for the flags with these names.
-type Defaults struct {
-	Retries    int    `json:"retries,omitempty"`     // how often a failed run is repeated
-	RetryOn    string `json:"retry_on,omitempty"`    // like "error,timeout,drained,lost"
-	RetryDelay string `json:"retry_delay,omitempty"` // the first pause, like "5s"
-	DeployWait string `json:"deploy_wait,omitempty"` // the wait for a worker that can take the run, like "10m"
-	Timeout    string `json:"timeout,omitempty"`     // of each attempt, like "10m"
-
-	// RequeueOnDrain queues a run again that the stop of its node has canceled, without using up a retry.
-	RequeueOnDrain bool `json:"requeue_on_drain,omitempty"`
-	// Prefetch says whether the node may take short runs before workers are free. If it is nil, the pool decides.
-	// A run cannot override it.
-	Prefetch *bool `json:"prefetch,omitempty"`
-}
-
-// WithDefaults returns e with defaults for its runs. Under nodes of earlier releases,
-// [Serve] then fails.
-func (e Endpoint) WithDefaults(d Defaults) Endpoint {
-	e.defaults = d
-	return e
-}
-
-// AtLeastOnce returns e with the defaults for a job that is safe to repeat: 25 retries after an error, a drain or a loss,
-// RequeueOnDrain, a DeployWait of an hour, and a lease of 45 seconds. [Endpoint.WithDefaults] and [Endpoint.WithLostAfter]
-// override these values, in any order.
-func (e Endpoint) AtLeastOnce() Endpoint {
-	e.isAtLeastOnce = true
-	return e
-}
-
-// withPreset returns e with the values for which [Endpoint.AtLeastOnce] stands, if it has that.
-func (e Endpoint) withPreset() Endpoint {
-	if !e.isAtLeastOnce {
-		return e
-	}
-	var preset runopt.Options
-	preset.SetAtLeastOnce("")
-	d := &e.defaults
-	d.Retries = cmp.Or(d.Retries, *preset.Retries)
-	d.RetryOn = cmp.Or(d.RetryOn, preset.Text("retry-on"))
-	d.DeployWait = cmp.Or(d.DeployWait, preset.Text("deploy-wait"))
-	d.RequeueOnDrain = *preset.RequeueOnDrain
-	e.lostAfter = cmp.Or(e.lostAfter, preset.LostAfter)
-	return e
-}
 
 // A Schedule has the cluster queue a run of an endpoint at certain times, once for all
 // workers that declare it. The argument of the run is null.

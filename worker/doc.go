@@ -253,6 +253,9 @@
 //	hello    defaults: {ENDPOINT: {requeue_on_drain: true}}, schedules: [{unique, expires}]
 //	error    snooze: true, with the delay in retry_ms; see [Snooze]
 //
+// The defaults of an endpoint may have at_least_once or at_most_once: true. A worker sends only what its user has set,
+// because retries: 0 means at_most_once.
+//
 // The defaults of an endpoint may also have prefetch: true or false. A node that does not know
 // this member prefetches nothing.
 //

@@ -22,8 +22,6 @@ type Endpoint struct {
 	lostAfter time.Duration
 	defaults  Defaults
 	schedule  *Schedule
-
-	isAtLeastOnce bool
 }
 
 // WithLostAfter returns e with a lease for its runs: a run is killed and lost when no

@@ -60,7 +60,7 @@ func Serve(endpoints ...Endpoint) error {
 	features := strings.Split(os.Getenv(EnvFeatures), ",")
 	s.isNodeOld = !slices.Contains(features, string(FeatureBackground))
 	needsNewNode := func(e Endpoint) bool {
-		return e.withPreset().defaults.RequeueOnDrain || e.schedule != nil && e.schedule.Unique+e.schedule.Expires != ""
+		return e.defaults.RequeueOnDrain || e.schedule != nil && e.schedule.Unique+e.schedule.Expires != ""
 	}
 	if slices.ContainsFunc(endpoints, needsNewNode) && !slices.Contains(features, string(FeatureRequeue)) {
 		return errors.New("worker: the node is of an earlier release, which would ignore RequeueOnDrain, and Unique and Expires of schedules: upgrade the node")
@@ -127,7 +127,6 @@ func (s *server) hello() *Frame {
 	hello.Features = []Feature{FeatureConcurrent, FeatureFlow, FeatureBinary, FeaturePing, FeatureFloats}
 	arguments := make(map[string]uint64)
 	for _, e := range s.endpoints {
-		e = e.withPreset()
 		hello.Endpoints = append(hello.Endpoints, e.Declared)
 		arguments[e.Name] = attempt.TypeHash(e.argument)
 		if e.lostAfter < 0 {

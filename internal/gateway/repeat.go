@@ -27,7 +27,7 @@ const (
 // hashes covers all that must be the same when owner repeats the request. Only that of a program needs its query, which
 // hashes changes. format is that of body.
 func (in *runInput) hashes(owner string, query url.Values, body []byte, format string) queue.RequestHashes {
-	options := in.describe(owner, query)
+	options := in.describe(owner, query, format)
 	sum := func(kind string, argument []byte) (request [sha256.Size]byte) {
 		hash := sha256.New()
 		// A write to a hash never fails.
@@ -87,7 +87,7 @@ func (in *runInput) meaningOf(body []byte, format string) (kind string, value me
 
 // describe returns all of a request that its hashes cover, except for the argument. Histories keep those, so the text of a
 // request must never change.
-func (in *runInput) describe(owner string, query url.Values) []byte {
+func (in *runInput) describe(owner string, query url.Values, format string) []byte {
 	var text bytes.Buffer
 	// A write to a buffer never fails.
 	if in.Key == "" { // Unlike keys, ids are common to all owners.
@@ -99,11 +99,12 @@ func (in *runInput) describe(owner string, query url.Values) []byte {
 		query.Del(api.ParamBackground)
 		query.Del(api.ParamExtras)
 		query.Del(api.ParamCall)
+		query.Del(api.ParamTied)
 		query.Del(api.ParamRun)
 		query.Del(api.ParamFresh)
 		query.Del(api.ParamLostAfter)
 		_, _ = fmt.Fprintf(&text, "program %q ", query.Encode())
 	}
-	in.mode.AddTo(&text)
+	in.mode.AddTo(&text, in.Name, format)
 	return text.Bytes()
 }

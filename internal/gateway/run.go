@@ -165,7 +165,7 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	if err := c.watchLogs(); err != nil {
 		return refusal(err)
 	}
-	if in.mode.IsCall {
+	if in.mode.EndsWithRequest {
 		c.queued = c.tieToCaller()
 	}
 	if err := c.findParent(); err != nil {

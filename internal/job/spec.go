@@ -38,9 +38,11 @@ type Spec struct {
 
 	runopt.Options
 	Unattended time.Duration // If not zero, the job is a run, which is canceled after this long without a reader.
-	Kill       bool          `cbor:",omitempty"` // The timeout is a [cluster.Kill].
-	Batch      identity.UUID `cbor:",omitzero"`  // Runs of one batch are listed and canceled together.
-	AtOnce     int           `cbor:",omitempty"` // How many runs of its Batch may work at once. Zero sets no limit.
+	// IsCall says that the client waits for the queued run, and cancels it when it stops waiting.
+	IsCall bool          `cbor:",omitempty"`
+	Kill   bool          `cbor:",omitempty"` // The timeout is a [cluster.Kill].
+	Batch  identity.UUID `cbor:",omitzero"`  // Runs of one batch are listed and canceled together.
+	AtOnce int           `cbor:",omitempty"` // How many runs of its Batch may work at once. Zero sets no limit.
 	// Key, Request and Aliases are set by [Spec.SetKey]. Managers of release 0.6.0 refuse Aliases.
 	Key     journal.Hash  `cbor:",omitzero"`
 	Request journal.Hash  `cbor:",omitzero"`
@@ -85,8 +87,18 @@ func (s *Spec) Plan() *queue.Plan {
 	return plan
 }
 
+// Kind says which defaults s has if it is queued.
+func (s *Spec) Kind() runopt.Kind {
+	if s.IsCall {
+		return runopt.Call
+	}
+	return runopt.Work
+}
+
 // AwaitsEndpoint reports whether s may be queued for a function that no actor has yet.
-func (s *Spec) AwaitsEndpoint() bool { return s.DeployWait > 0 && s.Program == nil }
+func (s *Spec) AwaitsEndpoint() bool {
+	return runopt.Resolve(s.Kind(), &s.Options, runopt.Policy{}).DeployWait > 0 && s.Program == nil
+}
 
 // Relate sets the fields by which a new run of s refers to others.
 func (s *Spec) Relate(r *journal.Run) {
@@ -114,9 +126,11 @@ func (s *Spec) NeedsQueue() bool {
 	return setsOrder || s.AtOnce != 0 || hasPlan
 }
 
-// BypassesQueue reports whether a run of s starts directly even if its client asks for the queue. That of an entity does
-// unless it needs the queue, and so keeps its order with the client's calls.
-func (s *Spec) BypassesQueue(actor string) bool { return lease.IsEntity(actor) && !s.NeedsQueue() }
+// BypassesQueue reports whether a run of s starts directly even if its client asks for the queue. The call of an entity
+// does unless it needs the queue, and so keeps its order with the client's other calls.
+func (s *Spec) BypassesQueue(actor string) bool {
+	return s.IsCall && lease.IsEntity(actor) && !s.NeedsQueue()
+}
 
 // Wanted returns the name of the endpoint that the actor must declare. To run a program with arguments, a job needs a
 // companion of s.Endpoint, whose name has a suffix.

@@ -2,7 +2,6 @@ package lookup
 
 import (
 	"context"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -15,8 +14,6 @@ type Details struct {
 	Call     *journal.Run      `json:"call,omitempty" doc:"The record of a failed call."`
 	Error    *runs.Failure     `json:"error,omitempty" doc:"The error of that call. Only for its owner and admins."`
 	Schedule string            `json:"schedule,omitempty" doc:"The schedule that started the run."`
-
-	Advice string `json:"advice,omitempty" doc:"For a run that is stuck or has failed for want of the preset at-least-once: what has not happened, and what to set."`
 
 	Repeats   identity.UUID `json:"repeats,omitzero" doc:"The earlier run whose job the run does again."`
 	RetriedAs identity.UUID `json:"retried_as,omitzero" doc:"The queued run that repeats it."`
@@ -39,8 +36,6 @@ type Records struct {
 	List runs.Lister
 	// Retry returns the id of the run that repeats an ended one, or zero. It may be nil.
 	Retry func(ctx context.Context, run journal.Run) (identity.UUID, error)
-	// IsRejected reports whether a failed run has ended because a worker has refused its argument. It may be nil.
-	IsRejected func(ctx context.Context, run journal.Run) bool
 }
 
 // Details returns what the records add to x. It leaves out what it cannot read, because x is right without that.
@@ -52,8 +47,6 @@ func (r Records) Details(ctx context.Context, x *journal.Explanation) (d Details
 		if r.Retry != nil && !run.Ended.IsZero() {
 			d.RetriedAs, _ = r.Retry(ctx, run)
 		}
-		isRejected := run.State == journal.RunFailed && r.IsRejected != nil && r.IsRejected(ctx, run)
-		d.Advice = adviceFor(&run, isRejected, time.Now())
 	}
 	d.Call, d.Error = r.failedCall(ctx, x)
 	d.DescendantCancels, d.MoreDescendantCancels = r.descendantCancels(ctx, RootOf(x))

@@ -3,15 +3,12 @@ package lookup
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/journal"
-	"github.com/tandem-actors/tandem/worker"
 )
 
 // detailsTimeout keeps a slow store from delaying an explanation that is ready otherwise.
@@ -22,7 +19,7 @@ const detailsTimeout = time.Second
 type DetailReader struct {
 	Rights Rights
 	List   runs.Lister
-	// Failure returns the error of a failed call or run.
+	// Failure returns the error of a failed call.
 	Failure func(ctx context.Context, call journal.Run) (*runs.Failure, error)
 	// Retry returns the id of the run that repeats an ended one, or zero. It may be nil.
 	Retry func(ctx context.Context, run journal.Run) (identity.UUID, error)
@@ -34,7 +31,7 @@ type DetailReader struct {
 func (r *DetailReader) Read(ctx context.Context, x *journal.Explanation) (_ Details, incomplete error) {
 	ctx, stop := context.WithTimeout(ctx, detailsTimeout)
 	defer stop()
-	d := Records{Run: r.run, Call: r.call, List: r.list, Retry: r.Retry, IsRejected: r.isRejected}.Details(ctx, x)
+	d := Records{Run: r.run, Call: r.call, List: r.list, Retry: r.Retry}.Details(ctx, x)
 	d.owner = r.Rights.Sees
 	return d, r.incomplete
 }
@@ -58,15 +55,6 @@ func (r *DetailReader) run(ctx context.Context, id string) (journal.Run, error) 
 		return journal.Run{}, err
 	}
 	return OnlyRun(found, id)
-}
-
-// isRejected implements [Records.IsRejected], for a client that may see the error of run.
-func (r *DetailReader) isRejected(ctx context.Context, run journal.Run) bool {
-	if !r.Rights.Viewer.Reads(run.By) {
-		return false
-	}
-	failure, _ := r.Failure(ctx, run) // Without it, the advice is only less exact.
-	return failure != nil && slices.Contains([]string{worker.CodeBadRequest, new(fault.BadMessage).ErrorType()}, failure.Type)
 }
 
 // call returns the failed call with that id, or nil. It reads the error only for a client that may see stack traces.

@@ -17,21 +17,25 @@ import (
 
 // These are the names of the planFlags.
 var (
-	retryFlagNames = []string{"at-least-once", "retries", "retry-on", "retry-delay", "requeue-on-drain", "deploy-wait"}
+	retryFlagNames = []string{"at-most-once", "at-least-once", "retries", "retry-on", "retry-delay", "requeue-on-drain", "deploy-wait"}
 	laterFlags     = []string{"delay", "at", "expires", "after", "after-tree", "after-any"}
 	onceFlags      = []string{"unique", "unique-while", "id"}
 )
 
 const (
-	usagePreset  = "the job is safe to repeat: retry it after an error, a drain or a crash, and let it wait for a deploy; other flags override its values"
-	usageRequeue = "if the stop of its machine cancels a run, queue it again without using up a retry"
+	usageOnce    = "the job is not safe to repeat: do not start it again after a drain or a crash"
+	usagePreset  = "retry the run after errors, too, 25 times, and a minute after its machine has fallen silent; other flags override its values"
+	usageRetries = "try a run again after an error or a crash, up to `N` times; 0 is --at-most-once (default: as its function says, or 3 for crashes only)"
+	usageRetryOn = "repeat the run only after these `ENDS`: error, timeout, drained, lost (default: as its function says, or error,drained,lost)"
+	usageRequeue = "queue the run again after a drain without using up a retry, whatever other flags say; queued work does by default"
+	usageDeploy  = "wait this `TIME` for a machine whose code can take the run (default: as its function says, or 1h; 0s for a call)"
 	hintLocal    = "a local time works, too, like '2030-01-31 18:00'"
 )
 
 // optionHints has a hint for each flag that [runopt.Options.Set] can refuse.
 var optionHints = map[string]string{
 	"retries":      "say how many attempts may follow the first",
-	"retry-on":     "write it like --retry-on error,timeout",
+	"retry-on":     "write it like --retry-on error,timeout,drained,lost",
 	"retry-delay":  "say how long the first retry waits",
 	"deploy-wait":  "say how long a deploy may take",
 	"delay":        "say how long the run waits; --at takes a time",
@@ -60,16 +64,6 @@ func setOptions(cmd *cobra.Command, o *runopt.Options, names ...string) error {
 	return nil
 }
 
-// setPreset applies --at-least-once to the options of a run of actor. Those that are set stay.
-func setPreset(cmd *cobra.Command, o *runopt.Options, actor string) {
-	isOn, _ := cmd.Flags().GetBool("at-least-once") // The flag exists.
-	if isOn {
-		o.SetAtLeastOnce(actor)
-	} else if cmd.Flags().Changed("at-least-once") {
-		o.SetAtMostOnce()
-	}
-}
-
 // planFlags hold those flags of a queued run that are not parsed by their names.
 type planFlags struct {
 	after, afterTree []string
@@ -79,11 +73,12 @@ type planFlags struct {
 
 func (e *execution) addPlanFlags(cmd *cobra.Command) {
 	p, f := &e.plan, cmd.Flags()
+	f.Bool("at-most-once", false, usageOnce)
 	f.Bool("at-least-once", false, usagePreset)
-	f.String("retries", "", "try a failed run again, up to `N` times (default: as its function says, or 0)")
-	f.String("retry-on", "", "retry after these `ENDS`: error, timeout, drained, lost (default: as its function says, or error,drained)")
+	f.String("retries", "", usageRetries)
+	f.String("retry-on", "", usageRetryOn)
 	f.String("retry-delay", "", "the `TIME` before the first retry; later pauses are longer (default: as its function says, or 1s)")
-	f.String("deploy-wait", "", "wait this `TIME` for a machine whose code can take the run (default: as its function says, or 0s)")
+	f.String("deploy-wait", "", usageDeploy)
 	f.Bool("requeue-on-drain", false, usageRequeue)
 	f.String("delay", "", "let the run wait for this `TIME`, like 30s or 2d (default: 0)")
 	f.String("at", "", "let the run wait until this `TIME`, like '2030-01-31 18:00' here, or 2030-01-31T18:00:00Z (default: now)")
@@ -105,23 +100,26 @@ func (e *execution) parsePlan(cmd *cobra.Command) error {
 	if err := setOptions(cmd, plan, runopt.PlanNames...); err != nil {
 		return err
 	}
-	setPreset(cmd, plan, e.job.Actor) // A flag for the lease is read later, and replaces that of the preset.
 	if err := e.plan.parseAfter(cmd, plan); err != nil {
 		return err
 	}
 	if err := e.parseOnce(cmd); err != nil {
 		return err
 	}
+	repeats := plan.Policy()
+	asksForRepeats := repeats.AtLeastOnce || repeats.RequeueOnDrain || repeats.Retries > 0
 	switch {
+	case plan.AtMostOnce && asksForRepeats:
+		return cli.Errorf(cli.Usage, "leave out one of them", "--at-most-once forbids a second attempt, but --at-least-once, --retries or --requeue-on-drain asks for one")
 	case given("unique-while") && plan.Unique == "":
 		return cli.Errorf(cli.Usage, "give a text, like --unique doc-42", "--unique-while without --unique")
 	case given("each") && given("delay") && !e.job.Detach:
 		return cli.Errorf(cli.Usage, "add -d, or use --at", "without -d, --each queues its jobs one by one, so their delays would add up")
-	case e.stdin != "" && plan.Policy().RequeueOnDrain && given("at-least-once"):
+	case e.stdin != "" && repeats.AtLeastOnce:
 		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --at-least-once")
-	case e.stdin != "" && plan.Policy().RequeueOnDrain:
+	case e.stdin != "" && repeats.RequeueOnDrain:
 		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --requeue-on-drain")
-	case e.stdin != "" && plan.Policy().Retries > 0:
+	case e.stdin != "" && repeats.Retries > 0:
 		return cli.Errorf(cli.Usage, "leave out one of them: the cluster keeps no input for a second attempt", "both -i and --retries")
 	}
 	return nil

@@ -50,9 +50,6 @@ func (x explained) Table() cli.Table {
 		lines = append(lines, cli.Moment(a.Ended)+"  "+remote.DescribeAttempt(&a))
 	}
 	lines = append(lines, x.descendantLines()...)
-	if x.Advice != "" {
-		lines = append(lines, "", x.Advice)
-	}
 	return cli.Table{Text: lines}
 }
 

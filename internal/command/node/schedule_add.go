@@ -20,10 +20,10 @@ import (
 // scheduleFlags holds the flags and arguments of schedule add.
 type scheduleFlags struct {
 	schedules.Definition
-	json    string
-	env     []string
-	retries int
-	requeue bool
+	json            string
+	env             []string
+	retries         int
+	requeue, preset bool
 }
 
 func addScheduleCommand() *cobra.Command {
@@ -38,7 +38,7 @@ The runs of a schedule never overlap. While the last one is open, a tick is skip
 --overlap wait, one run waits behind it; with --overlap replace, the new run cancels it.
 After an outage of the servers, one missed tick is made up.`,
 		Example: `  tandem schedule add nightly backup --cron '0 3 * * *' --timezone Europe/Berlin -- --all
-  tandem schedule add news feeds/poll --cron '@every 10m' --json '{"feed": 7}' --at-least-once`,
+  tandem schedule add news feeds/poll --cron '@every 10m' --json '{"feed": 7}'`,
 		Args: s.parse,
 	}
 	c, out := addConnection(cmd), cli.AddOutput(cmd)
@@ -49,12 +49,13 @@ After an outage of the servers, one missed tick is made up.`,
 	f.StringVar(&s.json, "json", "", "argument of the endpoint, as JSON (default: null)")
 	f.StringArrayVar(&s.env, "env", nil, "a variable for the program, as `NAME=VALUE`; may be repeated (default: none)")
 	f.StringVar(&s.Timeout, "timeout", "", "cancel each run after this `TIME` (default: as its function says, or 24h)")
-	f.Bool("at-least-once", false, usagePreset)
-	f.IntVar(&s.retries, "retries", 0, "repeat a failed run up to `N` times (default: as its function says, or 0)")
-	f.StringVar(&s.RetryOn, "retry-on", "", "the `REASONS` for a retry: error, timeout, drained, lost (default: error,drained)")
+	f.BoolVar(&s.AtMostOnce, "at-most-once", false, usageOnce)
+	f.BoolVar(&s.preset, "at-least-once", false, usagePreset)
+	f.IntVar(&s.retries, "retries", 0, usageRetries)
+	f.StringVar(&s.RetryOn, "retry-on", "", usageRetryOn)
 	f.StringVar(&s.RetryDelay, "retry-delay", "", "the `TIME` before the first retry (default: 1s)")
 	f.BoolVar(&s.requeue, "requeue-on-drain", false, usageRequeue)
-	f.StringVar(&s.DeployWait, "deploy-wait", "", "wait this `TIME` for a machine whose code can take the run (default: as its function says, or 0s)")
+	f.StringVar(&s.DeployWait, "deploy-wait", "", usageDeploy)
 	f.StringVar(&s.LostAfter, "lost-after", "", "call a run lost if its machine is silent for this `TIME` (default: as its pool or machine says, or 15m)")
 	f.StringVar(&s.Unique, "unique", "", "give the runs this unique `TEXT`, so that --overlap applies to any run with it (default: none)")
 	f.StringVar(&s.Expires, "expires", "", "end a run that has not begun after this `TIME` (default: none)")
@@ -86,6 +87,9 @@ func (s *scheduleFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	if cmd.Flags().Changed("requeue-on-drain") {
 		s.RequeueOnDrain = &s.requeue
 	}
+	if cmd.Flags().Changed("at-least-once") {
+		s.AtLeastOnce = &s.preset
+	}
 	if cmd.Flags().Changed("retries") {
 		s.Retries = &s.retries
 	}
@@ -104,11 +108,6 @@ func (s *scheduleFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	}
 	if err := s.Check(args[0]); err != nil {
 		return cli.Errorf(cli.Usage, "", "%w", err)
-	}
-	if cmd.Flags().Changed("at-least-once") {
-		o, _ := s.Parse() // Check has parsed them, too.
-		setPreset(cmd, &o, s.Actor)
-		s.ScheduleOptions = o.ForSchedule()
 	}
 	return nil
 }

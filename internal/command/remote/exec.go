@@ -124,7 +124,7 @@ func (e *execution) because(cause error) error {
 func (e *execution) work() job.Work {
 	w := job.Work{Actor: e.Actor, Spec: job.Spec{
 		Endpoint: e.Endpoint, Format: tagged.FormatPlain, Avoid: e.placement.avoid(), Options: e.Options,
-		Unattended: e.Unattended, Kill: e.Kill, Batch: e.Batch, AtOnce: e.AtOnce, Repeats: e.Repeats,
+		Unattended: e.Unattended, IsCall: e.IsTied, Kill: e.Kill, Batch: e.Batch, AtOnce: e.AtOnce, Repeats: e.Repeats,
 	}}
 	if e.Logs {
 		w.Logs = e.writeLog

@@ -16,21 +16,24 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// The names of the query parameters [PlanHeaders.Background], [PlanHeaders.Extras] and [Headers.Call].
+// The names of the query parameters [PlanHeaders.Background], [PlanHeaders.Extras], [Headers.Call] and [Headers.Tied].
 const (
 	ParamBackground = "background"
 	ParamExtras     = "extras"
 	ParamCall       = "call"
+	ParamTied       = "tied"
 )
 
 // PlanHeaders are the headers for retries, for a later begin and for unique runs. Each implies the queue. Those of
 // [runopt.PlanNames] are read by their names, so their fields only describe the API.
 type PlanHeaders struct {
-	Retries        string `header:"X-Tandem-Retries" doc:"How many attempts may follow the first. The default is that of the function, or else 0. It implies X-Tandem-Queue."`
-	RetryOn        string `header:"X-Tandem-Retry-On" doc:"After which ends the run is tried again: error, timeout, drained or lost, with commas between them. The default is error,drained."`
+	AtMostOnce     string `header:"X-Tandem-At-Most-Once" doc:"With true, the run does not start again after a drain or a crash. It implies X-Tandem-Queue."`
+	AtLeastOnce    string `header:"X-Tandem-At-Least-Once" doc:"With true, the run has 25 retries and a lease of 45s, unless other options say otherwise. With false, it is not repeated. It implies X-Tandem-Queue."`
+	Retries        string `header:"X-Tandem-Retries" doc:"How many attempts may follow errors and crashes. 0 means X-Tandem-At-Most-Once. The default is that of the function, or else none after an error and 3 after crashes. It implies X-Tandem-Queue."`
+	RetryOn        string `header:"X-Tandem-Retry-On" doc:"After which ends the run is tried again: error, timeout, drained or lost, with commas between them. The default is error,drained,lost."`
 	RetryDelay     string `header:"X-Tandem-Retry-Delay" doc:"The pause before the first retry, like 5s. Later pauses are longer. The default is 1s."`
-	RequeueOnDrain string `header:"X-Tandem-Requeue-On-Drain" doc:"With true, a run that the stop of its node has canceled waits again, and uses up no retry. The default is that of the function, or else false. It implies X-Tandem-Queue."`
-	DeployWait     string `header:"X-Tandem-Deploy-Wait" doc:"How long the run waits for a deploy, like 10m, if no machine has its function or takes its arguments. It implies X-Tandem-Queue."`
+	RequeueOnDrain string `header:"X-Tandem-Requeue-On-Drain" doc:"With true, a run that the stop of its node has canceled waits again, and uses up no retry. By default it does, unless it is a call, has zero retries, or its retry-on lacks drained. It implies X-Tandem-Queue."`
+	DeployWait     string `header:"X-Tandem-Deploy-Wait" doc:"How long the run waits for a deploy, like 10m, if no machine has its function or takes its arguments. The default is that of the function, or else 1h, and none for a call. It implies X-Tandem-Queue."`
 
 	Delay      string `header:"X-Tandem-Delay" doc:"The run is due after this time, like 10m. It implies X-Tandem-Queue."`
 	At         string `header:"X-Tandem-At" doc:"The run is due at this time (RFC 3339). It implies X-Tandem-Queue."`

@@ -53,7 +53,7 @@ func TestPlan_eachHeaderQueuesAndChangesTheSpecAndTheHash(t *testing.T) {
 			t.Errorf("%+v gives %+v, %v, want the queued run %+v", plan, m.Spec, err, want)
 		}
 		var hash strings.Builder
-		m.AddTo(&hash)
+		m.AddTo(&hash, "pool", "")
 		if hashes[hash.String()] {
 			t.Errorf("%+v has the hash of another request", plan)
 		}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
@@ -32,8 +34,9 @@ type Headers struct {
 	Repeats    string `header:"X-Tandem-Repeats" doc:"The whole id of an earlier run of the same batch and owner, whose job this run does again. tandem wait then ignores a failure of that run."`
 	Run        string `query:"run" doc:"The id that the run is to have: a UUID of version 7 from the last hour. Other versions count as X-Tandem-Run. The same request with the same id starts nothing more and gets that run, so it can be repeated after any failure."`
 	Fresh      bool   `query:"fresh" doc:"The id in run was made just now, and has never been sent. Runs are ordered by their ids, so the gateway refuses it if its clock differs by more than two seconds."`
-	LostAfter  string `query:"lost_after" doc:"The lease of the run: from 10s to 6d, or never. If no registrar confirms its node for so long, its job is killed, and then the run is lost. The default is that of its function or machine, or else 15m if the run is in a group, retried when lost, or queued for an entity."`
+	LostAfter  string `query:"lost_after" doc:"The lease of the run: from 10s to 6d, or never. If no registrar confirms its node for so long, its job is killed, and then the run is lost. The default is that of its function or machine, or else 15m if the run may start again after a crash, is in a group, or is queued for an entity."`
 	Call       bool   `query:"call" doc:"The work waits in the queue as a run, but ends with its client and its parent, like any call. The answer is the stream of that run."`
+	Tied       bool   `query:"tied" doc:"The client follows the queued run, and cancels it when it stops waiting. Like a call, the run is repeated only on request."`
 	OrderHeaders
 	PlanHeaders
 }
@@ -42,11 +45,11 @@ type Headers struct {
 type Mode struct {
 	job.Spec // Without the work itself. Unattended is zero unless that is a run.
 
-	Async     bool // The client wants the id of the run, not its output.
-	Queue     bool
-	IsCall    bool          // The queued run ends with its request.
-	Run       identity.UUID // The id that the client has chosen, or zero.
-	IsUsersID bool          // Run is from the header, so it may be old, and a job may choose it.
+	Async           bool // The client wants the id of the run, not its output.
+	Queue           bool
+	EndsWithRequest bool          // The run is queued, but the gateway cancels it when its client leaves.
+	Run             identity.UUID // The id that the client has chosen, or zero.
+	IsUsersID       bool          // Run is from the header, so it may be old, and a job may choose it.
 }
 
 // callUnattended is how long the run of a call goes on if its gateway could not cancel it.
@@ -132,7 +135,7 @@ func (h *Headers) queueMode(all http.Header) (m Mode, err error) {
 			WithHint("leave out X-Tandem-Queue: false")
 	}
 	m.Queue = m.Queue || isImplied
-	m.IsCall = h.Call
+	m.EndsWithRequest, m.IsCall = h.Call, h.Call || h.Tied
 	m.IsUsersID = h.ID != ""
 	return m, nil
 }
@@ -154,19 +157,25 @@ func (h *Headers) parseLostAfter(m *Mode) error {
 	return nil
 }
 
-// AddTo writes the options of m to the hash of a request. It leaves out what is not set, so that gateways of all releases
-// get the same hash for a request that they all take.
-func (m *Mode) AddTo(hash io.Writer) {
-	hasOrder := m.Priority != 0 || m.Group != "" || m.Replace
-	if hasOrder || m.AtOnce != 0 {
-		_, _ = fmt.Fprintf(hash, "order %d %q %t %d ", m.Priority, m.Group, m.Replace, m.AtOnce) // A write to a hash never fails.
+// AddTo writes the options of m to the hash of a request to actor, whose argument has that format. Stores keep such
+// hashes, so the text for a request must never change.
+func (m *Mode) AddTo(hash io.Writer, actor, format string) {
+	s, isForEntity := m.Spec, actorname.IsEntity(actor)
+	s.Options = m.Spelled(isForEntity)
+	isPlainRunOfGo := m.Queue && !s.NeedsQueue() && tagged.IsFromGo(format)
+	if isPlainRunOfGo && isForEntity {
+		s.Retries = new(0)
 	}
-	addPlanTo(hash, &m.Spec)
-	if m.IsCall {
+	hasOrder := s.Priority != 0 || s.Group != "" || s.Replace
+	if hasOrder || s.AtOnce != 0 {
+		_, _ = fmt.Fprintf(hash, "order %d %q %t %d ", s.Priority, s.Group, s.Replace, s.AtOnce) // A write to a hash never fails.
+	}
+	addPlanTo(hash, &s)
+	if m.EndsWithRequest {
 		_, _ = io.WriteString(hash, "call ") // A write to a hash never fails.
 	}
-	if m.LostAfter != 0 {
-		_, _ = fmt.Fprintf(hash, "lost after %d ", m.LostAfter) // A write to a hash never fails.
+	if s.LostAfter != 0 {
+		_, _ = fmt.Fprintf(hash, "lost after %d ", s.LostAfter) // A write to a hash never fails.
 	}
 }
 

@@ -28,9 +28,6 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 	if wrong != nil {
 		return runapi.Fail(runapi.Misuse, "RunOptions: %v", wrong), nil
 	}
-	if spec.BypassesQueue(t.Actor) { // Queue promises a stored run. This option needs the queue, and changes nothing else.
-		spec.Retries = new(0)
-	}
 	run, err := t.start(ctx, spec)
 	if err == nil && run.ID != t.Run && !t.isFor(run.By, run.Actor.Name, run.Endpoint) { // Its result may have another type.
 		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"

@@ -113,6 +113,9 @@ func (c *Client) queued(actor string, spec job.Spec) request {
 	r := c.work(actor, spec)
 	r.header.Set("X-Tandem-Queue", "true")
 	r.header.Set(web.HeaderPrefer, "respond-async")
+	if spec.IsCall {
+		r.query.Set(api.ParamTied, "true")
+	}
 	if spec.NeedsQueue() {
 		r.addOrder(&spec)
 	}

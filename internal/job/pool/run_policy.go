@@ -18,9 +18,10 @@ import (
 
 // A RunPolicy says how a pool ends the runs of an endpoint, and what its function declares for them.
 type RunPolicy struct {
-	IsEnforced bool          // A shim enforces [Deadlines], so they also hold while this process is frozen.
-	Grace      time.Duration // How long a canceled job may take to end.
-	LostAfter  time.Duration // That of the function, or else of the pool. Zero is unset, and negative is never.
+	IsEnforced    bool          // A shim enforces [Deadlines], so they also hold while this process is frozen.
+	Grace         time.Duration // How long a canceled job may take to end.
+	LostAfter     time.Duration // That of the function. Zero is unset, and negative is never.
+	PoolLostAfter time.Duration // The same for the pool.
 
 	runopt.Policy // Its Prefetch is that of the function, or else of the pool.
 }
@@ -34,7 +35,7 @@ func (p *Pool) RunPolicy(endpoint string) RunPolicy {
 	cfg := p.config()
 	policy := cfg.runPolicies[endpoint]
 	policy.IsEnforced, policy.Grace = process.EnforcesDeadlines, cfg.cancelGrace()
-	policy.LostAfter = cmp.Or(policy.LostAfter, time.Duration(cfg.LostAfter))
+	policy.PoolLostAfter = time.Duration(cfg.LostAfter)
 	policy.Prefetch = cmp.Or(policy.Prefetch, cfg.Prefetch)
 	return policy
 }
@@ -82,8 +83,18 @@ func checkDeclared(hello *worker.Frame, what, endpoint string) error {
 // parseDefaults checks and parses the retry and timeout settings that a function declares for its runs. An empty string
 // leaves its setting unset.
 func parseDefaults(d worker.Defaults) (RunPolicy, error) {
-	o := runopt.Options{RequeueOnDrain: &d.RequeueOnDrain}
-	err := o.SetAll("retries", strconv.Itoa(d.Retries), "retry-on", d.RetryOn, "retry-delay", d.RetryDelay, "deploy-wait", d.DeployWait, "timeout", d.Timeout)
+	o := runopt.Options{AtLeastOnce: d.AtLeastOnce, AtMostOnce: d.AtMostOnce}
+	if d.RequeueOnDrain || d.NoRequeueOnDrain {
+		o.RequeueOnDrain = &d.RequeueOnDrain
+	}
+	retries := ""
+	if d.Retries != 0 || d.NoRetries {
+		retries = strconv.Itoa(d.Retries)
+	}
+	err := o.SetAll("retries", retries, "retry-on", d.RetryOn, "retry-delay", d.RetryDelay, "deploy-wait", d.DeployWait, "timeout", d.Timeout)
+	if err == nil && o.Check() != nil { // Each value is in range, so only this one can be wrong.
+		return RunPolicy{}, errors.New("default at_most_once beside at_least_once, retries or requeue_on_drain: declare only one of them")
+	}
 	if wrong, ok := errors.AsType[*runopt.Error](err); ok {
 		return RunPolicy{}, fmt.Errorf("%s %.100q: %w", strings.ReplaceAll(wrong.Name, "-", "_"), wrong.Text, wrong.Err)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -38,23 +39,22 @@ type Enforcement struct {
 
 	ByEndpoint map[string]time.Duration `cbor:"4,keyasint,omitempty"` // The keys are those of Want.Endpoints.
 	LostAfter  time.Duration            `cbor:"5,keyasint,omitempty"` // That of the pool or the machine.
-	InGroup    time.Duration            `cbor:"6,keyasint,omitempty"` // Only for a run in a group, or with a retry after loss.
+	InGroup    time.Duration            `cbor:"6,keyasint,omitempty"` // Only for a run in a group.
 }
 
 // Apply sets the lease (LostAfter) and the hard deadline (KilledAfter) of the queued run r. Each is set only if the
 // node enforces it, because the dispatcher relies on the work being dead by then. Both are zero if e is nil or the
 // client's limits are unknown.
 //
-// The lease is the first that is set of the client's, the endpoint's, the pool's and, for runs that take turns in a
-// group, the default for groups. A negative value means no lease. The deadline is the timeout plus the time that
-// killing the processes may take (Ladder).
-func (e *Enforcement) Apply(r *journal.Run, w *Waiting) {
+// The lease is that of [runopt.Rules.Lease], or else, for runs that take turns in a group, the default for groups. The
+// deadline is the timeout plus the time that killing the processes may take (Ladder).
+func (e *Enforcement) Apply(r *journal.Run, w *Waiting, rules *runopt.Rules) {
 	// A lease is how long the work may go on without a confirmation from the registrars.
 	r.LostAfter, r.KilledAfter = 0, 0
 	if e == nil || w.Limits == nil {
 		return
 	}
-	lease := cmp.Or(w.Limits.LostAfter, e.ByEndpoint[w.Endpoint], e.LostAfter)
+	lease := rules.Lease(w.Limits.LostAfter, e.ByEndpoint[w.Endpoint], e.LostAfter)
 	if r.Group != "" {
 		lease = cmp.Or(lease, e.InGroup)
 	}

@@ -23,6 +23,9 @@ type Plan struct {
 	AfterTree bool `cbor:"8,keyasint,omitempty"` // It also waits for the descendants of After.
 	AfterAny  bool `cbor:"9,keyasint,omitempty"` // It begins however After has ended.
 
+	AtLeastOnce *bool `cbor:"10,keyasint,omitempty"`
+	AtMostOnce  bool  `cbor:"11,keyasint,omitempty"`
+
 	Extras Extras `cbor:"20,keyasint,omitzero"`
 }
 
@@ -32,6 +35,7 @@ func PlanOf(o *runopt.Options) *Plan {
 	p := Plan{
 		Retries: o.Retries, RetryOn: o.RetryOn, RetryDelay: o.RetryDelay, Delay: o.Delay, At: o.At.UTC(),
 		ExpiresIn: o.ExpiresIn, ExpiresAt: o.ExpiresAt.UTC(), AfterTree: o.AfterTree, AfterAny: o.AfterAny,
+		AtLeastOnce: o.AtLeastOnce, AtMostOnce: o.AtMostOnce,
 	}
 	p.Extras.DeployWait = max(-1, o.DeployWait)
 	p.Extras.UniqueWhileWaiting = o.UniqueWhile == runopt.WhileWaiting
@@ -52,11 +56,22 @@ func (p *Plan) Options() (o runopt.Options) {
 		return o
 	}
 	o = runopt.Options{Retries: p.Retries, RetryOn: p.RetryOn, RetryDelay: p.RetryDelay, DeployWait: p.Extras.DeployWait, ExpiresIn: p.ExpiresIn}
+	o.AtLeastOnce, o.AtMostOnce = p.AtLeastOnce, p.AtMostOnce
 	if x := &p.Extras; x.RequeueOnDrain || x.NoRequeueOnDrain {
 		o.RequeueOnDrain = new(x.RequeueOnDrain)
 	}
 	return o
 }
+
+// Rules returns those for the run of w at a function that declares this policy.
+func (w *Waiting) Rules(function runopt.Policy) runopt.Rules {
+	o := w.Plan.Options()
+	return runopt.Resolve(w.Kind, &o, function)
+}
+
+// DeployWait returns how long the run of w waits for code that can take it, unless its function says otherwise. Zero or
+// negative is not at all.
+func (w *Waiting) DeployWait() time.Duration { return w.Rules(runopt.Policy{}).DeployWait }
 
 // An Outcome says how a run, a batch or a tree has ended. Unless all runs have succeeded, it describes one that has
 // not.

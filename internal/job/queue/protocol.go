@@ -23,9 +23,6 @@ import (
 
 // Limits of the protocol.
 const (
-	// MaxWait is how long a queued run may wait for a worker.
-	// Limit (runs): Wait in the queue: {}. The run ends as `deadline`.
-	MaxWait = 7 * 24 * time.Hour
 	// MaxInline is the size of the largest request that a run carries itself. A larger one is stored as parts.
 	MaxInline = 16 << 10
 	// MaxPart is the size of the largest [Part].
@@ -74,7 +71,7 @@ type Answer struct {
 	Unbegun  []Return     `cbor:"14,keyasint,omitempty"` // As in a [Notice], if the node is unsure.
 	Position *Position    `cbor:"31,keyasint,omitempty"` // Of the commit that has Assigned.
 
-	Over      []identity.UUID `cbor:"21,keyasint,omitempty"` // The runs of Exchange.Renew that are not renewed.
+	Over      []identity.UUID `cbor:"21,keyasint,omitempty"` // The runs of Exchange.Renew and Exchange.Input that the node no longer has.
 	SettlesIn []time.Duration `cbor:"22,keyasint,omitempty"` // For each run of Forecast. Negative if it is not known.
 
 	Retried []identity.UUID `cbor:"23,keyasint,omitempty"` // The runs of Exchange.Ended for which that was not the last attempt.
@@ -113,6 +110,7 @@ const (
 	IDReused                        // The id belongs to a run of another owner, actor or request.
 	StillAnswers                    // The node of a [Gone] has just answered.
 	Stopped                         // The tree, the batch or the owner of the run's parent has been canceled.
+	UniqueHeld                      // An open run of another function has the unique text.
 )
 
 // isPermanent reports whether every other copy of the same start will be refused, too.
@@ -152,6 +150,7 @@ type Waiting struct {
 	Limits     *Limits       `cbor:"12,keyasint,omitempty"` // Nil if release 0.4 has written the entry.
 	Gateway    string        `cbor:"30,keyasint,omitempty"` // As in an [Await], for the client that has queued the run.
 	Plan       *Plan         `cbor:"13,keyasint,omitempty"`
+	Kind       runopt.Kind   `cbor:"20,keyasint,omitempty"`
 	// Span is that of the client, if Replace is set. The cancel of the older runs is its child.
 	Span telemetry.Carrier `cbor:"40,keyasint,omitzero"`
 
@@ -166,20 +165,23 @@ type Waiting struct {
 	Order    int64   `cbor:"8,keyasint,omitempty"`  // The position of the run in its group.
 	Private  bool    `cbor:"9,keyasint,omitempty"`  // Its pool keeps arguments out of the history.
 	Cancel   *Cancel `cbor:"10,keyasint,omitempty"` // It was canceled on its way to a node.
-	Released bool    `cbor:"11,keyasint,omitempty"` // It has been on hold, so MaxWait does not apply.
+	Released bool    `cbor:"11,keyasint,omitempty"` // It has been on hold.
 
 	IsDelayed    bool          `cbor:"14,keyasint,omitempty"` // It waits for its NotBefore.
 	Pause        time.Duration `cbor:"19,keyasint,omitempty"` // How long that takes at most. Zero if the client has named a time.
 	IsAfterBatch bool          `cbor:"15,keyasint,omitempty"` // Its After is a batch.
 	AfterEnd     *Outcome      `cbor:"16,keyasint,omitempty"` // How its After has ended. It waits while this is nil or queued.
-	Due          time.Time     `cbor:"17,keyasint,omitzero"`  // MaxWait counts from here. If zero, it counts from the time in its id.
+	Due          time.Time     `cbor:"17,keyasint,omitzero"`  // Its age counts from here. If zero, it counts from the time in its id.
 	Avoid        string        `cbor:"18,keyasint,omitempty"` // The name of a node that does not get it yet.
 	Deploy       Deploy        `cbor:"60,keyasint,omitzero"`
 
 	Requeues int           `cbor:"50,keyasint,omitempty"` // How many of its attempts have used up no retry.
 	Follows  identity.UUID `cbor:"51,keyasint,omitzero"`  // The run with the same unique text that must end first.
-	// HasSpare says that the last of the run's Retries is only for a drain. It is set only in an Assignment.
-	HasSpare bool `cbor:"52,keyasint,omitempty"`
+	HasSpare bool          `cbor:"-"`
+	// Key 52 is retired.
+	Losses int `cbor:"54,keyasint,omitempty"` // How many of its Requeues have followed a loss.
+	// HasNoInput says that an earlier attempt has got the end of the input, and nothing before that.
+	HasNoInput bool `cbor:"55,keyasint,omitempty"`
 
 	// Ahead is the only run of its group that can work before it, or zero if none can. Nil says nothing, so a server
 	// may drop it.
@@ -264,6 +266,8 @@ type Exchange struct {
 	SeenElsewhere []Position `cbor:"21,keyasint,omitempty"`
 	// Requeues belong to those runs of Ended that are to wait again without a retry.
 	Requeues []Requeue `cbor:"50,keyasint,omitempty"`
+	// Input is that of [Client.NoteInput].
+	Input *Input `cbor:"51,keyasint,omitempty"`
 }
 
 // A Want asks for runs of a subqueue, for which an actor has reserved workers.

@@ -23,12 +23,13 @@ func attemptOf(run *journal.Run) int { return max(run.Attempt, 1) }
 // FramesBefore returns the number after which the frames of the current attempt of run begin.
 func FramesBefore(run *journal.Run) uint64 { return uint64(max(run.Attempt-1, 0)) * framesPerAttempt }
 
-// LogID returns the id under which a node keeps the output of the current attempt of run. Without retries, that is the
-// run's id. With retries, each attempt gets a derived id, so that no reader mistakes the end of an attempt for the end
+// LogID returns the id under which a node keeps the output of the current attempt of run. For a run that is never
+// repeated, that is its id. Otherwise each attempt gets a derived id, so that no reader mistakes the end of an attempt for the end
 // of the run. So does a run whose own id may be that of another run's log.
 func LogID(run *journal.Run) identity.UUID {
 	// Retries is how many are allowed. Attempt counts from 1, and is 0 for a run that never allowed any.
-	if run.Retries == 0 && run.Attempt <= 1 && !queue.MayBeLogID(run.ID) {
+	hasOneAttempt := run.Retries == 0 && run.Attempt <= 1 && !run.IsRepeatable
+	if hasOneAttempt && !queue.MayBeLogID(run.ID) {
 		return run.ID
 	}
 	return queue.AttemptLogID(run.ID, attemptOf(run))

@@ -28,7 +28,7 @@ func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error
 	taken, err := SendToRun.Call(ctx, a.Node.Service(run.Node, Service), InputRequest{run.ID, in})
 	// Only an answer from the node shows that the input was not taken. After a lost link, it may have been.
 	isRefused := err == nil && !taken || errors.As(err, new(*cluster.RemoteError))
-	if isRefused && run.Retries > 0 {
+	if isRefused && run.MayRetry() {
 		now, err := a.askDispatcher(ctx, run.ID)
 		if err != nil {
 			return err

@@ -93,7 +93,7 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 		Waiting: queue.Waiting{
 			Request: data, Size: len(data), Endpoint: r.Spec.Wanted(), Replace: r.Spec.Replace, AtOnce: r.Spec.AtOnce, Private: r.IsPrivate,
 			Limits: &queue.Limits{LostAfter: r.Spec.LostAfter, Timeout: cmp.Or(r.Spec.Timeout, DefaultTimeout), IsDefault: r.Spec.Timeout == 0},
-			Plan:   r.Spec.Plan(),
+			Plan:   r.Spec.Plan(), Kind: r.Spec.Kind(),
 		},
 	}
 	add.AfterList = r.Spec.AfterList

@@ -3,7 +3,6 @@ package dispatch
 import (
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
@@ -71,8 +70,8 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	// Record whether the endpoint is known to exist, which later tells a mistyped name from a pool that is merely down.
 	// Checked says that the client verified it, but is also set if no node answered. So it counts only for actors whose
 	// pools never declared their endpoints (Variants is nil). With a deploy wait, no node has checked the endpoint.
-	isVerified := a.Checked && known.Variants == nil && a.Waiting.Extras().DeployWait <= 0
-	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || isVerified)
+	isVerified := a.Checked && known.Variants == nil && a.Waiting.DeployWait() <= 0
+	s.pools.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, isDeclared || isVerified || s.hasGoActor(a))
 	a.Waiting.Private = a.Waiting.Private || pool.Private || known.Private
 	return s.accept(a)
 }
@@ -108,12 +107,9 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	}
 	// A client may have chosen an endpoint that looks marked. The run must be the same now as when it is loaded.
 	a.Waiting = *withoutMarks(&a.Waiting)
-	if p := a.Waiting.Plan; p != nil {
+	if a.Waiting.Plan != nil {
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
-		setRetries(r, runopt.Policy{}.Under(p.Options()).Retries)
-	}
-	if s.round.now.Sub(identity.Born(r.ID)) > queue.MaxIDSkew { // A dispatcher of release 0.5.0 would count its wait from the id.
-		a.Waiting.Due = s.round.now.Truncate(time.Second)
+		setRetries(r, a.Waiting.Rules(runopt.Policy{}).Retries)
 	}
 	if r.Group != "" {
 		a.Waiting.Order = s.order.NextOrder(orderOf(e), s.round.now.UnixMicro())

@@ -42,6 +42,9 @@ func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 	for _, r := range x.Returned {
 		s.takeBack(x.Node, r)
 	}
+	if in := x.Input; in != nil && !s.retries.noteInput(x.Node, in) {
+		a.Over = append(a.Over, in.Run)
+	}
 	if x.IsUnsure {
 		a.Unbegun = s.assigned.unbegunOn(x.Node)
 	}
@@ -275,6 +278,7 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 		}
 		// The store has the last word on which node has the run.
 		a.run.Node = e.Record.Run.Node
+		a.run.Reason = e.Record.Run.Reason // It tells whether the run is overdue.
 		s.losses.watch(&e.Record.Run)
 		if m := s.markers.ofTreeWith(&a.run); m != nil && a.cancel == nil {
 			a.cancel = cancelFor(ids[i], &m.Cancel)

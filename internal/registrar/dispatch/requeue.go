@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// This file lets a run wait again without using up a retry, after a snooze or a drain (Q30). The attempt keeps its
+// This file lets a run wait again without using up a retry, after a snooze, a drain or a loss (Q30). The attempt keeps its
 // number, because its output and its span are found by that. So the run gets one more retry instead.
 
 // drainPause keeps a run from going straight back to an actor whose drain is not yet known everywhere.
@@ -50,7 +50,7 @@ func (rt *retryTable) restore(q *queue.Requeue) {
 	rt.remove(q.Run.ID)
 	t := &retryTemplate{Run: q.Run, Kept: &q.Waiting}
 	t.Run.State, t.Run.Stored = journal.RunQueued, true
-	t.Run.Kept, t.Kept.HasSpare = false, false
+	t.Run.Kept = false
 	t.Kept.Size, t.Kept.Follows = len(t.Kept.Request), identity.UUID{}
 	rt.templates[q.Run.ID] = t
 	rt.reserved += t.cost()
@@ -63,7 +63,7 @@ func (s *queueState) dropIfCrowded(run identity.UUID) {
 	if t == nil || t.Kept == nil || t.Cancel != nil {
 		return
 	}
-	isNeeded := t.Policy.RequeueOnDrain || t.Kept.Requeues > 0
+	isNeeded := t.Rules.RequeueOnDrain || t.Rules.Losses > 0 || t.Kept.Requeues > 0
 	if room, _ := s.cfg.Room(); !isNeeded && s.retries.reservedBytes() > room/2 {
 		s.parts.release(s.retries.remove(run))
 	}
@@ -84,11 +84,7 @@ func (s *queueState) requeued(a *assignment, end *journal.RunRecord) *store.Entr
 		return nil
 	}
 	if !queue.IsSnooze(end) {
-		isWanted := r.Drained && t.Policy.RequeueOnDrain && r.Attempt < queue.MaxAttempts
-		if !isWanted || end.NoRetry {
-			return nil
-		}
-		return s.retries.nextFreeAttempt(t, *end, drainPause)
+		return s.afterInterruption(a, t, end)
 	}
 	cancel := s.cancelOfSnoozed(a, r)
 	if end.NoRetry && cancel == nil {
@@ -99,6 +95,23 @@ func (s *queueState) requeued(a *assignment, end *journal.RunRecord) *store.Entr
 	next := s.retries.nextFreeAttempt(t, snoozed, end.RetryIn)
 	next.Waiting.Cancel = cancel
 	return next
+}
+
+// afterInterruption is like requeued for an attempt that has not snoozed. t is the template of a.
+func (s *queueState) afterInterruption(a *assignment, t *retryTemplate, end *journal.RunRecord) *store.Entry {
+	r := &end.Run
+	isCanceled := a.cancel != nil || s.markers.cancelOf(r) != nil
+	switch {
+	case isCanceled, !t.allowsRepeat(end), r.Attempt >= queue.MaxAttempts:
+		return nil
+	case r.Drained && t.Rules.RequeueOnDrain:
+		return s.retries.nextFreeAttempt(t, *end, drainPause)
+	case r.State == journal.RunLost && t.request().Losses < t.Rules.Losses:
+		next := s.retries.nextFreeAttempt(t, *end, end.RetryIn)
+		next.Waiting.Losses++
+		return next
+	}
+	return nil
 }
 
 // nextFreeAttempt stores the record end, and returns the entry of an attempt that is due after pause, and that has as

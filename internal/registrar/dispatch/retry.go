@@ -28,11 +28,13 @@ const (
 type retryTemplate struct {
 	Run     journal.Run    `cbor:"1,keyasint"`
 	Waiting *queue.Waiting `cbor:"2,keyasint,omitempty"` // Nil if no retry is left.
-	Policy  runopt.Policy  `cbor:"3,keyasint"`
+	Rules   runopt.Rules   `cbor:"3,keyasint"`
 	Cancel  *queue.Cancel  `cbor:"4,keyasint,omitempty"`
 	IsHeld  bool           `cbor:"16,keyasint,omitempty"` // The next attempt goes on hold.
-	// Kept has the request in place of Waiting if only a snooze or a drain may let the run wait again.
+	// Kept has the request in place of Waiting if only a snooze, a drain or a loss may let the run wait again.
 	Kept *queue.Waiting `cbor:"50,keyasint,omitempty"`
+	// HasInput says that the attempt may have read input, which the next one would lack.
+	HasInput bool `cbor:"51,keyasint,omitempty"`
 
 	note *store.Note // Nil if it is not stored.
 }
@@ -131,33 +133,25 @@ func (rt *retryTable) expire() (hasLeftParts bool) {
 // because the function on that node provides the defaults. given is the copy of the request that the node gets.
 //
 // The function's timeout applies unless the client set one. A run that is to be retried after the loss of its node
-// needs a lease, because a lost attempt is retried only if its work is known to be dead. If a retry is left,
-// prepareAttempt stores a copy of the run (a template) from which to make that attempt.
+// needs a lease, because a lost attempt is retried only if its work is known to be dead. If another attempt may
+// follow, prepareAttempt stores a copy of the run (a template) from which to make that attempt.
 func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *queue.Waiting) {
-	// The client's options (Plan) override the defaults of the function.
-	r, policy := &e.Record.Run, want.Defaults[given.Endpoint].Under(given.Plan.Options())
-	setRetries(r, policy.Retries+given.Requeues)
-	if l := given.Limits; l != nil && l.IsDefault && policy.Timeout > 0 {
-		given.Limits = &queue.Limits{LostAfter: l.LostAfter, Timeout: policy.Timeout}
+	r, rules := &e.Record.Run, given.Rules(want.Defaults[given.Endpoint])
+	r.IsRepeatable = false
+	setRetries(r, rules.Retries+given.Requeues)
+	if l := given.Limits; l != nil && l.IsDefault && rules.Timeout > 0 {
+		given.Limits = &queue.Limits{LostAfter: l.LostAfter, Timeout: rules.Timeout}
 	}
-	// These are the limits that the node can enforce, or nil. They apply to other runs too, so a copy is changed.
-	enforces := want.Enforces
-	if enforces != nil && policy.Retries > 0 && policy.RetryOn&runopt.OnLost != 0 {
-		enforces = new(*enforces)
-		// InGroup is the node's default for runs that must have a lease.
-		enforces.LostAfter = cmp.Or(enforces.LostAfter, enforces.InGroup)
-	}
-	enforces.Apply(r, given)
+	want.Enforces.Apply(r, given, &rules)
 	// The template of the previous attempt is outdated.
 	rt.remove(r.ID)
 	var forRetry, kept *queue.Waiting
 	switch {
 	case r.MayRetry():
 		forRetry = e.Waiting
-	// The spare retry tells nodes and clients of every release that only the dispatcher knows whether an end is final.
-	case policy.RequeueOnDrain:
-		setRetries(r, max(r.Attempt, 1))
-		kept, given.HasSpare = e.Waiting, true
+	case rules.RequeueOnDrain || given.Losses < rules.Losses:
+		r.IsRepeatable, r.Attempt = true, max(r.Attempt, 1)
+		kept = e.Waiting
 	// A node gives back only a small request, and drops what it does not know. A run that has snoozed will probably do
 	// so again.
 	case len(given.Parts) > 0 || given.MinRelease != "" || given.Requeues > 0:
@@ -166,7 +160,7 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 		return
 	}
 	// Write the template as a new entry, and load it into rt.
-	rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: forRetry, Kept: kept, Policy: policy})))
+	rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: forRetry, Kept: kept, Rules: rules})))
 }
 
 // setRetries sets how often r may be retried. Only runs with retries number their attempts, starting at 1.
@@ -209,14 +203,38 @@ func (rt *retryTable) hold(run identity.UUID) {
 func (t *retryTemplate) wantsRetry(end *journal.RunRecord) bool {
 	r := &end.Run
 	// Moves is the version. A node reports an attempt exactly ReportVersionStep above its assignment.
-	if !t.mayRetry() || end.NoRetry || r.Moves != t.Run.Moves+queue.ReportVersionStep {
+	if !t.mayRetry() || !t.allowsRepeat(end) || r.Moves != t.Run.Moves+queue.ReportVersionStep {
 		return false
 	}
+	return queue.Covers(t.Rules.RetryOn, r) || r.State == journal.RunFailed && end.RetryIn > 0
+}
+
+// allowsRepeat reports whether nothing about the attempt end forbids another, whatever the options say.
+func (t *retryTemplate) allowsRepeat(end *journal.RunRecord) bool {
 	// A lost run without an end time is known only from a backup, and may have succeeded since.
-	if r.State == journal.RunLost && r.Ended.IsZero() {
+	isOfBackup := end.Run.State == journal.RunLost && end.Run.Ended.IsZero()
+	return !end.NoRetry && !t.HasInput && !isOfBackup
+}
+
+// noteInput stores that the attempt of node gets input, and reports whether node still has that attempt.
+func (rt *retryTable) noteInput(node identity.NodeID, in *queue.Input) (isCurrent bool) {
+	a, t := rt.assigned.of(in.Run), rt.templates[in.Run]
+	if a == nil || a.run.Node != node {
 		return false
 	}
-	return queue.Covers(t.Policy.RetryOn, r) || r.State == journal.RunFailed && end.RetryIn > 0
+	if t.request() == nil { // No attempt can follow.
+		return true
+	}
+	if t.Run.Moves != in.Version {
+		return false
+	}
+	if in.IsEmpty {
+		t.request().HasNoInput = true
+	} else {
+		t.HasInput = true
+	}
+	rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
+	return true
 }
 
 // keepAttempt stores the record of an attempt that will be retried, under an id of its own. It omits the arguments and
@@ -236,10 +254,10 @@ func (rt *retryTable) nextAttempt(t *retryTemplate, end *journal.RunRecord) *sto
 	r, w := t.Run, *t.request()
 	w.Deploy = queue.Deploy{} // Each attempt may meet a deploy of its own.
 	allowAlarms(&w)
-	w.Pause, w.Avoid = t.Policy.Pause(r.Attempt-w.Requeues, rand.Float64()), r.Actor.Node.Name
+	w.Pause, w.Avoid = t.Rules.Pause(r.Attempt-w.Requeues, rand.Float64()), r.Actor.Node.Name
 	switch {
 	case end.Run.State == journal.RunLost:
-		w.Pause = max(w.Pause, lostPause)
+		w.Pause = max(w.Pause, lostPause, min(end.RetryIn, runopt.MaxDelay))
 	case end.RetryIn > 0:
 		w.Pause, w.Avoid = min(end.RetryIn, runopt.MaxDelay), ""
 	}

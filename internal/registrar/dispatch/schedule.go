@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
 // trustClockAfter is how long the clock must be before the start of a schedule until that follows it. So a clock that
@@ -384,6 +385,7 @@ func (st *scheduleTable) queueRun(c *schedule, last *store.Entry, id identity.UU
 	var a queue.Add
 	_ = queue.Unmarshal(queue.Marshal(c.Template), &a) // A deep copy, which cannot fail.
 	a.Checked = true
+	a.Waiting.Kind = runopt.Work // Each tick is new work, whichever release has stored the schedule.
 	// The runs of a schedule form a group, and a run with Replace cancels the older ones.
 	a.Waiting.Replace = c.Overlap == cron.Replace
 	r := &a.Record.Run

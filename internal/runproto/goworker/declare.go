@@ -27,7 +27,7 @@ type Policy struct {
 	Schedule *Schedule
 	Err      error // The first mistake in it.
 
-	IsAtLeastOnce bool // Defaults has the values of that preset.
+	IsAtLeastOnce bool
 }
 
 // A SharedLimit is one limit for all endpoints whose policies point to it.

@@ -14,7 +14,7 @@ const (
 	// NeverLost asks for no lease, whatever the function, the machine or the group says.
 	NeverLost time.Duration = -1
 	// DefaultLostAfter is the lease of a run that needs one, unless another is set.
-	// Limit (runs): Lease of a run that is in a group, retried when lost, or queued for an entity: {}.
+	// Limit (runs): Lease of a run that may start again after a crash, is in a group, or is queued for an entity: {}.
 	// `--lost-after` changes it.
 	DefaultLostAfter = 15 * time.Minute
 	// MinLostAfter is the shortest lease. A shorter one could end while the registrars choose a dispatcher.

@@ -34,6 +34,11 @@ type Options struct {
 	Group    string `cbor:",omitempty" json:"-"` // Of the runs of one owner with this text, one works at a time.
 	Replace  bool   `cbor:",omitempty" json:"-"` // The run cancels the older ones of its Group.
 
+	// AtLeastOnce turns the preset for jobs that are safe to repeat on. False is like AtMostOnce, but other options may
+	// override it.
+	AtLeastOnce *bool `cbor:",omitempty" json:"at_least_once,omitempty"`
+	AtMostOnce  bool  `cbor:",omitempty" json:"at_most_once,omitempty"` // No attempt follows one that may have begun.
+
 	Retries    *int          `cbor:",omitempty" json:"retries,omitempty"` // How many attempts may follow the first.
 	RetryOn    RetryOn       `cbor:",omitempty" json:"retry_on,omitempty"`
 	RetryDelay time.Duration `cbor:",omitempty" json:"retry_delay,omitempty"` // The first pause.
@@ -64,11 +69,8 @@ const (
 	// Limit (runs): Most `--retries`: {}. More are refused.
 	MaxRetries = 10_000
 	// MaxDelay is how far ahead a run may be due.
-	// Limit (runs): Longest `--delay`, `--at` or `--retry-delay`: {}. A longer one is refused.
+	// Limit (runs): Longest `--delay`, `--at`, `--retry-delay` or `--deploy-wait`: {}. A longer one is refused.
 	MaxDelay = 3660 * 24 * time.Hour
-	// MaxDeployWait is the longest wait for code that can take a run.
-	// Limit (runs): Longest `--deploy-wait`: {}. A longer one is refused.
-	MaxDeployWait = 6 * 24 * time.Hour
 	// MaxUnique is the size of the longest [Options.Unique].
 	// Limit (runs): Text of `--unique`: {bytes}. A longer one is refused.
 	MaxUnique = 256
@@ -118,6 +120,7 @@ func (o *Options) Check() error {
 		CheckLine("label", o.Label),
 		CheckLine("group", o.Group),
 		o.checkAfter(),
+		inOption("at-most-once", o.checkAtMostOnce()),
 		inOption("retries", checkRetries(o.Retries)),
 		inOption("retry-delay", checkDelay(o.RetryDelay)),
 		inOption("deploy-wait", checkDeployWait(o.DeployWait)),
@@ -131,9 +134,18 @@ func (o *Options) Check() error {
 
 var (
 	errRetries    = fmt.Errorf("want a number from 0 to %d", MaxRetries)
+	errAtMostOnce = errors.New("it forbids a second attempt, but at-least-once, retries or requeue-on-drain asks for one; give only one of them")
 	errDelay      = errors.New("want a duration from 0s to 3660d, such as 30s or 2h")
-	errDeployWait = errors.New("want a duration from 0s to 6d, such as 10m")
+	errDeployWait = errors.New("want a duration from 0s to 3660d, such as 10m")
 )
+
+func (o *Options) checkAtMostOnce() error {
+	asksForRepeats := isOn(o.AtLeastOnce) || isOn(o.RequeueOnDrain) || o.Policy().Retries > 0
+	if o.AtMostOnce && asksForRepeats {
+		return errAtMostOnce
+	}
+	return nil
+}
 
 func checkRetries(n *int) error {
 	if n != nil && (*n < 0 || *n > MaxRetries) {
@@ -150,7 +162,7 @@ func checkDelay(d time.Duration) error {
 }
 
 func checkDeployWait(d time.Duration) error {
-	if d > MaxDeployWait {
+	if d > MaxDelay {
 		return errDeployWait
 	}
 	return nil

@@ -24,7 +24,7 @@ func TestCheck_namesTheWrongOption(t *testing.T) {
 		"retries":             {Retries: new(-1)},
 		"retry-on":            {RetryOn: 1 << 7},
 		"retry-delay":         {RetryDelay: -1},
-		"deploy-wait":         {DeployWait: runopt.MaxDeployWait + 1},
+		"deploy-wait":         {DeployWait: runopt.MaxDelay + 1},
 		"lost-after":          {LostAfter: time.Second},
 		"delay:":              {Delay: runopt.MaxDelay + 1},
 		"delay and at":        {Delay: 1, At: time.Now()},

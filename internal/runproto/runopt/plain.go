@@ -20,6 +20,7 @@ type Plain struct {
 	Priority                       int
 	Label                          string
 	RequeueOnDrain                 bool
+	AtLeastOnce, AtMostOnce        bool `cbor:",omitempty"`
 
 	// Nodes of release 0.6.0 know these only in the request for a run or a schedule.
 
@@ -39,7 +40,10 @@ func (p *Plain) Parse() (Options, error) {
 		Priority: p.Priority, Group: p.Group, Replace: p.Replace,
 		RetryDelay: p.RetryDelay, DeployWait: p.DeployWait,
 		Delay: p.Delay, At: p.At, ExpiresIn: p.ExpiresIn,
-		Unique: p.Unique, AfterTree: p.AfterTree, AfterAny: p.AfterAny,
+		Unique: p.Unique, AfterTree: p.AfterTree, AfterAny: p.AfterAny, AtMostOnce: p.AtMostOnce,
+	}
+	if p.AtLeastOnce {
+		o.AtLeastOnce = new(true)
 	}
 	if p.DeployWait != 0 && p.DeployWait <= noDeployWait {
 		o.DeployWait = -1
@@ -79,10 +83,13 @@ func (o *Options) Plain() Plain {
 	p := Plain{
 		Timeout: o.Timeout, Label: o.Label, LostAfter: o.LostAfter, Priority: o.Priority,
 		RetryOn: o.RetryOn.String(), RetryDelay: o.RetryDelay, DeployWait: o.DeployWait,
-		RequeueOnDrain: o.RequeueOnDrain != nil && *o.RequeueOnDrain, ExpiresIn: o.ExpiresIn, Unique: o.Unique,
+		RequeueOnDrain: isOn(o.RequeueOnDrain), ExpiresIn: o.ExpiresIn, Unique: o.Unique,
+		AtLeastOnce: isOn(o.AtLeastOnce), AtMostOnce: o.AtMostOnce,
 	}
 	if o.Retries != nil {
 		p.Retries = cmp.Or(*o.Retries, -1)
+	} else if o.Policy().NoRetries && !o.AtMostOnce { // Go has no false for AtLeastOnce.
+		p.Retries = -1
 	}
 	return p
 }
@@ -90,6 +97,8 @@ func (o *Options) Plain() Plain {
 // Over returns the defaults of an endpoint that has declared earlier, and now declares p.
 func (p *Plain) Over(earlier *Plain) Plain {
 	return Plain{
+		AtLeastOnce:    p.AtLeastOnce || earlier.AtLeastOnce,
+		AtMostOnce:     p.AtMostOnce || earlier.AtMostOnce,
 		Retries:        cmp.Or(p.Retries, earlier.Retries),
 		RetryOn:        cmp.Or(p.RetryOn, earlier.RetryOn),
 		RetryDelay:     cmp.Or(p.RetryDelay, earlier.RetryDelay),

@@ -1,7 +1,6 @@
 package runopt
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -48,7 +47,7 @@ func (on RetryOn) String() string {
 	return strings.Join(names, ",")
 }
 
-// A Policy is what a function declares for its runs, as nodes send it and the queue stores it. In each field, zero is unset.
+// A Policy is what a function or a run says about its attempts, as nodes send it. In each field, zero is unset.
 type Policy struct {
 	Retries    int           `cbor:"1,keyasint,omitempty"`
 	RetryOn    RetryOn       `cbor:"2,keyasint,omitempty"`
@@ -56,47 +55,29 @@ type Policy struct {
 	Timeout    time.Duration `cbor:"4,keyasint,omitempty"` // Of each attempt.
 	DeployWait time.Duration `cbor:"-"`                    // Only nodes need it.
 
-	RequeueOnDrain bool  `cbor:"50,keyasint,omitempty"`
-	Prefetch       *bool `cbor:"70,keyasint,omitempty"` // Nil is like false, except at a dispatcher of release 0.6.
+	AtLeastOnce bool `cbor:"5,keyasint,omitempty"`
+	NoRetries   bool `cbor:"6,keyasint,omitempty"` // It says "at most once", or that it has zero retries.
+
+	RequeueOnDrain   bool  `cbor:"50,keyasint,omitempty"`
+	NoRequeueOnDrain bool  `cbor:"51,keyasint,omitempty"`
+	Prefetch         *bool `cbor:"70,keyasint,omitempty"` // Nil is like false.
 }
 
-// Policy returns o as the defaults of a function. It brings values into range, because o may be from another node.
+// Policy returns what o says about attempts. It brings values into range, because o may be from another node.
 func (o *Options) Policy() Policy {
 	p := Policy{RetryOn: o.RetryOn, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout), DeployWait: o.DeployWait}
-	if o.Retries != nil {
-		p.Retries = min(*o.Retries, MaxRetries)
+	p.AtLeastOnce = isOn(o.AtLeastOnce)
+	if o.AtMostOnce || o.AtLeastOnce != nil && !*o.AtLeastOnce {
+		p.NoRetries, p.NoRequeueOnDrain = true, true
 	}
-	p.RequeueOnDrain = o.RequeueOnDrain != nil && *o.RequeueOnDrain
+	if o.Retries != nil {
+		p.Retries = min(max(0, *o.Retries), MaxRetries)
+		p.NoRetries = p.Retries == 0
+	}
+	if on := o.RequeueOnDrain; on != nil {
+		p.RequeueOnDrain, p.NoRequeueOnDrain = *on, !*on
+	}
 	return p
 }
 
-// Under returns the policy of a run with the options o, which override p. By default, errors and drains are retried,
-// starting with a delay of one second.
-func (p Policy) Under(o Options) Policy {
-	if o.Retries != nil {
-		p.Retries = *o.Retries
-	}
-	if o.RequeueOnDrain != nil {
-		p.RequeueOnDrain = *o.RequeueOnDrain
-	}
-	p.RetryOn = cmp.Or(o.RetryOn, p.RetryOn, OnError|OnDrained)
-	p.RetryDelay = cmp.Or(o.RetryDelay, p.RetryDelay, time.Second)
-	p.Timeout = cmp.Or(o.Timeout, p.Timeout)
-	p.DeployWait = cmp.Or(o.DeployWait, p.DeployWait)
-	return p
-}
-
-// Limit (runs): Pause before a retry: it doubles up to {}, and up to a quarter is added at random. A longer
-// `--retry-delay` stays as it is.
-const maxPause = 10 * time.Minute
-
-// Pause returns the backoff after the given attempt, counted from 1. The delay doubles with each attempt up to
-// maxPause; a longer initial delay stays as it is, up to MaxDelay, the furthest ahead that any run may be due. random,
-// from 0 to 1, adds up to a quarter as jitter.
-func (p Policy) Pause(attempt int, random float64) time.Duration {
-	pause := min(p.RetryDelay, MaxDelay)
-	for ; attempt > 1 && pause < maxPause; attempt-- {
-		pause = min(2*pause, maxPause)
-	}
-	return pause + time.Duration(random*float64(pause/4))
-}
+func isOn(option *bool) bool { return option != nil && *option }

@@ -21,12 +21,15 @@ type ScheduleOptions struct {
 	Unique     string `json:"unique,omitempty" cbor:"8,keyasint,omitempty" doc:"The unique text of its runs. overlap then applies to any open run of the owner with this text, and cannot be replace."`
 	Expires    string `json:"expires,omitempty" cbor:"9,keyasint,omitempty" doc:"A run ends as deadline unless it has begun this long after it was queued, like 10m."`
 
+	AtLeastOnce    *bool `json:"at_least_once,omitempty" cbor:"51,keyasint,omitempty" doc:"As the header X-Tandem-At-Least-Once."`
+	AtMostOnce     bool  `json:"at_most_once,omitempty" cbor:"52,keyasint,omitempty" doc:"As the header X-Tandem-At-Most-Once."`
 	RequeueOnDrain *bool `json:"requeue_on_drain,omitempty" cbor:"50,keyasint,omitempty" doc:"As the header X-Tandem-Requeue-On-Drain."`
 }
 
 // Parse returns the options that s stands for. It does not call [Options.Check].
 func (s *ScheduleOptions) Parse() (Options, error) {
 	o := Options{Retries: s.Retries, RequeueOnDrain: s.RequeueOnDrain, Priority: s.Priority, Label: s.Label, Unique: s.Unique}
+	o.AtLeastOnce, o.AtMostOnce = s.AtLeastOnce, s.AtMostOnce
 	err := o.SetAll(
 		"timeout", WithUnit("timeout", s.Timeout),
 		"retry-on", s.RetryOn,
@@ -49,6 +52,7 @@ func (s *ScheduleOptions) Parse() (Options, error) {
 // ForSchedule is the reverse of [ScheduleOptions.Parse].
 func (o *Options) ForSchedule() ScheduleOptions {
 	return ScheduleOptions{
+		AtLeastOnce: o.AtLeastOnce, AtMostOnce: o.AtMostOnce,
 		Retries: o.Retries, RequeueOnDrain: o.RequeueOnDrain, Priority: o.Priority, Label: o.Label, Unique: o.Unique,
 		Timeout: o.Text("timeout"), RetryOn: o.Text("retry-on"), RetryDelay: o.Text("retry-delay"),
 		DeployWait: o.Text("deploy-wait"), LostAfter: o.Text("lost-after"), Expires: o.Text("expires"),

@@ -9,7 +9,9 @@ import (
 )
 
 // PlanNames are the options of [Options.Set] that only a queued run can have.
-var PlanNames = []string{"retries", "retry-on", "retry-delay", "requeue-on-drain", "deploy-wait", "delay", "at", "expires", "unique-while"}
+var PlanNames = []string{
+	"at-least-once", "at-most-once", "retries", "retry-on", "retry-delay", "requeue-on-drain", "deploy-wait", "delay", "at", "expires", "unique-while",
+}
 
 // Set parses the option that has the name of a flag: "timeout", "lost-after" or one of [PlanNames]. The error says what
 // is wanted, and the caller names the option as its user knows it.
@@ -19,6 +21,12 @@ func (o *Options) Set(name, text string) (err error) {
 		o.Timeout, err = parseTimeout(text)
 	case "lost-after":
 		o.LostAfter, err = parseLostAfter(text)
+	case "at-least-once":
+		o.AtLeastOnce, err = parseSwitch(text)
+	case "at-most-once":
+		var on *bool
+		on, err = parseSwitch(text)
+		o.AtMostOnce = isOn(on)
 	case "retries":
 		o.Retries, err = parseRetries(text)
 	case "retry-on":
@@ -66,6 +74,10 @@ func (o *Options) Text(name string) string {
 		return textNever
 	case name == "lost-after":
 		return durationText(o.LostAfter)
+	case name == "at-least-once" && o.AtLeastOnce != nil:
+		return strconv.FormatBool(*o.AtLeastOnce)
+	case name == "at-most-once" && o.AtMostOnce:
+		return "true"
 	case name == "retries" && o.Retries != nil:
 		return strconv.Itoa(*o.Retries)
 	case name == "retry-on":
@@ -126,11 +138,11 @@ func parseRetries(text string) (*int, error) {
 }
 
 func parseSwitch(text string) (*bool, error) {
-	isOn, err := strconv.ParseBool(text)
+	on, err := strconv.ParseBool(text)
 	if err != nil {
 		return nil, errors.New("want true or false")
 	}
-	return &isOn, nil
+	return &on, nil
 }
 
 func parseDelay(text string) (time.Duration, error) {

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -39,8 +40,8 @@ func (c *actorCatalog) enforcement(actor identity.UUID, endpoints []string) *que
 	if local == nil {
 		return new(queue.Enforcement)
 	}
-	// The default lease of a run is that of its endpoint, else the machine's (LostAfter), else InGroup if it is in a
-	// group, whose runs execute one at a time.
+	// The default lease of a run is that of its endpoint, else the pool's or the machine's (LostAfter), else
+	// InGroup if it is in a group, whose runs execute one at a time.
 	e := &queue.Enforcement{Leases: true, Timeouts: true, LostAfter: c.lostAfter, InGroup: runopt.DefaultLostAfter, ByEndpoint: make(map[string]time.Duration)}
 	for _, endpoint := range endpoints {
 		policy := local.RunPolicy(endpoint)
@@ -52,6 +53,7 @@ func (c *actorCatalog) enforcement(actor identity.UUID, endpoints []string) *que
 		if policy.LostAfter != 0 {
 			e.ByEndpoint[endpoint] = policy.LostAfter
 		}
+		e.LostAfter = cmp.Or(policy.PoolLostAfter, c.lostAfter)
 	}
 	return e
 }

@@ -34,13 +34,13 @@ func policyOf(local enforcer, endpoint string) runopt.Policy {
 // prepareAttempt completes the new run r and its spec with its state from the queue and the defaults of its endpoint.
 // Each attempt gets its own log, and numbers its pieces of output (frames) above those of all earlier attempts.
 //
-// Input is not stored, so it cannot be given to a second attempt. A run that is retried after the loss of its node
-// therefore refuses input, and uploaded files count as input that forbids a retry. m.mu is held.
+// Input is not stored, so it cannot be given to a second attempt. Uploaded files count as input. m.mu is held.
 func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	policy := policyOf(r.pool, spec.Wanted())
 	if r.inGo != nil {
 		policy = goPolicy(r.inGo)
 	}
+	kind := runopt.Call // A run that is not from the queue has none of its defaults.
 	// The assignment holds what the queue sent with the run. It is nil if the run is not from the queue.
 	if t := r.assignment; t != nil {
 		r.state = assigned
@@ -55,14 +55,18 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 		// The copied times were decoded in the local zone, but runs are reported in UTC.
 		r.Run.InUTC()
 		policy.Timeout = cmp.Or(t.timeout, policy.Timeout)
+		kind = t.waiting.Kind
+		// The client has closed the input of an earlier attempt, so this one must not wait for that.
+		spec.NoInput = spec.NoInput || t.waiting.HasNoInput
 	}
-	policy = policy.Under(spec.Options)
-	spec.Timeout, r.deployWait = policy.Timeout, policy.DeployWait
+	rules := runopt.Resolve(kind, &spec.Options, policy)
+	spec.Timeout, r.deployWait = rules.Timeout, rules.DeployWait
 	r.timeLimit = timeoutOf(spec)
-	r.refusesInput = r.retries() > 0 && policy.RetryOn&runopt.OnLost != 0 && !spec.NoInput
-	// The client may have closed the input of the lost attempt, so this one must not wait for that.
-	if r.refusesInput && r.Run.Attempt > 1 {
-		spec.NoInput = true
+	r.repeatsLoss = r.Run.MayRetry() && rules.RepeatsLoss()
+	retriesDrain := r.Run.Retries >= max(r.Run.Attempt, 1) && rules.RetryOn&runopt.OnDrained != 0
+	r.repeatsDrain = r.Run.MayRetry() && (rules.RequeueOnDrain || retriesDrain)
+	if spec.NoInput {
+		r.isInputKnown.Store(true)
 	}
 	r.written = runs.FramesBefore(&r.Run)
 	r.output.last = r.written
@@ -76,9 +80,6 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	}
 	r.hadInput.Store(spec.Program != nil && spec.Program.Files)
 }
-
-// errInputWithRetry refuses input. After a loss, nobody would know that an attempt has taken some.
-var errInputWithRetry = fmt.Errorf("%w: a run that is retried after a loss takes no input; pass the data as an argument, or leave lost out of retry-on", cluster.ErrMisuse)
 
 // mayRetry reports whether only the dispatcher can tell if the end of r is final.
 func (r *run) mayRetry() bool { return r.decided != nil }

@@ -64,7 +64,7 @@ func (m *Manager) enforceDeadlines(r *run, spec *job.Spec) {
 	}
 	timeout := timeoutOf(spec)
 	// The lease is the first that is set of the run's, the endpoint's and the machine's.
-	r.Run.LostAfter = spec.Lease(policy.LostAfter, m.actors.lostAfter)
+	r.Run.LostAfter = spec.Lease(policy.LostAfter, cmp.Or(policy.PoolLostAfter, m.actors.lostAfter))
 	// Grace is the time to clean up between the timeout and the kill. If the sum overflows, zero means no limit.
 	r.Run.KilledAfter = max(0, timeout+policy.Grace)
 	start := m.now()

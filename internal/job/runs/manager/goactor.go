@@ -126,7 +126,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 func (m *Manager) goAttempt(r *run, spec *job.Spec) *goworker.Attempt {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick, Due: r.due()}
+	a := &goworker.Attempt{Run: r.id, Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries, Tick: r.Run.Tick, Due: r.due()}
 	a.Owner = job.Owner(r.Run.By)
 	a.Unique, a.Group = r.Run.Unique, r.Run.Group
 	a.MayMove, a.IsStrict = r.mayMove(), r.deployWait > 0

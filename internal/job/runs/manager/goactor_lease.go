@@ -49,7 +49,7 @@ func (m *Manager) enforceInGo(r *run, spec *job.Spec) {
 	} else {
 		name := spec.Wanted()
 		e := m.actors.goEnforcement(r.Run.Actor, goworker.Description{name: r.inGo}, r.inGo.Lane)
-		e.Apply(&r.Run, &queue.Waiting{Endpoint: name, Limits: &queue.Limits{LostAfter: spec.LostAfter, Timeout: timeoutOf(spec)}})
+		e.Apply(&r.Run, &queue.Waiting{Endpoint: name, Limits: &queue.Limits{LostAfter: spec.LostAfter, Timeout: timeoutOf(spec)}}, new(runopt.Rules))
 	}
 	l := m.leases.add(&r.Run, confirmed)
 	if l == nil {

@@ -3,10 +3,12 @@ package manager
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
 
@@ -28,9 +30,8 @@ func feed(ctx context.Context, r *run, s *job.Stream, ready <-chan struct{}) (st
 			select {
 			case d := <-r.inbox:
 				// Input is not stored, so taking any forbids a retry. Even its end counts, because the next attempt
-				// would wait for that. The exception is a run that must be retried if its node is lost (refusesInput).
-				// It accepts only the end of the input, and its retries do not wait for that.
-				if !r.refusesInput {
+				// would wait for that. But the queue tells the next attempt of an end that was announced.
+				if !d.End || !r.repeatsLoss {
 					r.hadInput.Store(true)
 				}
 				isOpen = d.deliver(ctx, s, ready)
@@ -106,6 +107,30 @@ func isClosedFirst(ctx context.Context, c <-chan struct{}) bool {
 	}
 }
 
+// announceInput tells the queue of the first input of r, if a loss could otherwise start a run again that has read some.
+// It reports whether the attempt may get in.
+func (m *Manager) announceInput(ctx context.Context, r *run, in job.Input) (mayTake bool, err error) {
+	if !r.repeatsLoss || r.isInputKnown.Load() {
+		return true, nil
+	}
+	select {
+	case <-r.inputClosed: // It reads nothing, so it stays repeatable.
+		return false, nil
+	default:
+	}
+	ctx, stop := context.WithTimeout(ctx, decisionTimeout)
+	defer stop()
+	mayTake, err = m.consumer.dispatcher.NoteInput(ctx, m.node.ID().Node, queue.Input{Run: r.id, Version: r.assignment.version, IsEmpty: in.End})
+	if err != nil {
+		const text = "%w: the run has not got the input, because the registrars must first store that it cannot start again; send it later"
+		return false, fmt.Errorf(text, cluster.ErrUnreachable)
+	}
+	if mayTake && !in.End {
+		r.isInputKnown.Store(true)
+	}
+	return mayTake, nil
+}
+
 // send gives input to the work of a run. It reports false if the work takes none.
 func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) {
 	// The client may know of the run's assignment before this node does, so the lookup waits for runs on their way.
@@ -113,9 +138,8 @@ func (m *Manager) send(ctx context.Context, in runs.InputRequest) (bool, error) 
 	if err != nil {
 		return false, err
 	}
-	// A run that is retried after the loss of its node takes no data, since that would be lost, too.
-	if r.refusesInput && !in.Input.End {
-		return false, errInputWithRetry
+	if mayTake, err := m.announceInput(ctx, r, in.Input); !mayTake {
+		return false, err
 	}
 	m.mu.Lock()
 	// Input is not stored, so the record must tell a later rerun that there was some.

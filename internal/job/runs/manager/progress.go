@@ -24,7 +24,7 @@ func (m *Manager) track(r *run) *pool.Tracker {
 		return nil
 	}
 	// The first attempt may have the number 0.
-	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.retries(), Tick: r.Run.Tick, Due: r.due()}
+	a := pool.Attempt{Number: max(r.Run.Attempt, 1), Retries: r.Run.Retries, Tick: r.Run.Tick, Due: r.due()}
 	a.OnOutput = func(o job.Output) { m.print(r, o) }
 	a.OnProgress = func(latest journal.Progress) { m.setProgress(r, latest) }
 	a.After, a.Awaited = r.after(), r.awaited()

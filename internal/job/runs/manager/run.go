@@ -57,7 +57,9 @@ type run struct {
 	retryIn      time.Duration
 	isDone       bool // It has failed after its work was done.
 	hadInput     atomic.Bool
-	refusesInput bool // It is retried after a loss, which would lose its input.
+	repeatsLoss  bool        // The dispatcher repeats the attempt if it is lost, and so must know of its input.
+	isInputKnown atomic.Bool // It takes none, or the dispatcher knows that it gets data.
+	repeatsDrain bool        // The dispatcher repeats the attempt after a drain, unless it has taken input.
 
 	timeLimit  time.Duration // The timeout of the attempt.
 	deployWait time.Duration

@@ -62,14 +62,6 @@ func (r *run) currentLogID() identity.UUID {
 	return r.logID
 }
 
-// retries returns how many attempts may follow the first after failures. The manager's lock is held.
-func (r *run) retries() int {
-	if t := r.assignment; t != nil && t.waiting.HasSpare {
-		return r.Run.Retries - 1
-	}
-	return r.Run.Retries
-}
-
 // takeRequeue returns what the dispatcher needs if the ended run is to wait again, and otherwise nil. It frees the
 // request, because the node keeps an ended run for a while. The manager's lock is held.
 func (a *assignment) takeRequeue() (q *queue.Requeue) {
