@@ -23,7 +23,7 @@ func Example() {
 	defer c.Close()
 
 	ctx := context.Background()
-	run, err := Resize.Queue(ctx, c.Named("pictures"), Picture{"s3://photos/1.jpg", 640}, cluster.RunOptions{AtLeastOnce: true})
+	run, err := Resize.Queue(ctx, c.Named("pictures"), Picture{"s3://photos/1.jpg", 640}, cluster.RunOptions{})
 	if err != nil {
 		panic(err)
 	}

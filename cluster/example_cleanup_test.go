@@ -16,13 +16,13 @@ func ExampleFunc_Queue_cleanup() {
 
 	_ = func(ctx context.Context, path string) error {
 		err := convert(ctx, path)
-		_, queueErr := Remove.Queue(context.Background(), files, path, cluster.RunOptions{AtLeastOnce: true})
+		_, queueErr := Remove.Queue(context.Background(), files, path, cluster.RunOptions{})
 		return errors.Join(err, queueErr)
 	}
 
 	_ = func(ctx context.Context, path string) error {
 		id := worker.InfoOf(ctx).ID
-		afterwards := cluster.RunOptions{After: []string{id}, AfterAny: true, Unique: "remove/" + id, AtLeastOnce: true}
+		afterwards := cluster.RunOptions{After: []string{id}, AfterAny: true, Unique: "remove/" + id}
 		if _, err := Remove.Queue(context.Background(), files, path, afterwards); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ func ExampleShareLimit() {
 	defer node.Close()
 
 	jobs, err := node.Spawn(ctx, "jobs", cluster.ShareLimit(10,
-		Mail.Serve(mail).AtLeastOnce(),
+		Mail.Serve(mail),
 		Resize.Serve(resize),
 	)...)
 	if err != nil {

@@ -21,7 +21,7 @@ func ExampleFunc_QueueAll() {
 
 	runs := make([]cluster.NewRun[string], len(texts))
 	for i, text := range texts {
-		runs[i] = cluster.NewRun[string]{Arg: text, Options: cluster.RunOptions{AtLeastOnce: true}}
+		runs[i] = cluster.NewRun[string]{Arg: text}
 	}
 	queued, err := Count.QueueAll(ctx, counter, runs)
 	for errors.Is(err, cluster.ErrUnreachable) && ctx.Err() == nil {

@@ -20,7 +20,7 @@ func ExampleFunc_Queue_reminder() {
 	defer node.Close()
 
 	run, err := Expire.Queue(ctx, node.Entity("cart", key), cluster.None{}, cluster.RunOptions{
-		Delay: 24 * time.Hour, Group: "cart/expire/" + key, Replace: true, AtLeastOnce: true,
+		Delay: 24 * time.Hour, Group: "cart/expire/" + key, Replace: true,
 	})
 	if err != nil {
 		log.Print(err)

@@ -72,7 +72,7 @@ func TestGuide_retries(t *testing.T) {
 			return err
 		}
 		run, err := Mail.Queue(ctx, shop, 7, cluster.RunOptions{
-			Retries: 3, RetryOn: "error,timeout", RetryDelay: 5 * time.Second, Timeout: time.Minute,
+			Retries: 3, RetryDelay: 5 * time.Second, Timeout: time.Minute,
 		})
 		if err != nil {
 			return err

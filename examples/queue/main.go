@@ -23,7 +23,7 @@ func main() {
 	srv, err := server.Start(ctx, server.Config{Dir: "tandem-data", Listen: "127.0.0.1:0"})
 	check(err)
 	defer func() { check(srv.Close()) }()
-	counter, err := srv.Node().Spawn(ctx, "counter", Count.Serve(count).AtLeastOnce().WithLimit(10))
+	counter, err := srv.Node().Spawn(ctx, "counter", Count.Serve(count).WithLimit(10))
 	check(err)
 	run, err := Count.Queue(ctx, counter, "one two three", cluster.RunOptions{})
 	check(err)

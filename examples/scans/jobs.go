@@ -23,12 +23,12 @@ const wordTime = 100 * time.Millisecond
 
 // spawn lets node work on scans.
 func spawn(ctx context.Context, node *cluster.Node) error {
-	// These jobs are safe to repeat. A short lease has them retried soon after a crash.
-	repeatable := cluster.RunOptions{AtLeastOnce: true, LostAfter: 10 * time.Second}
+	// These jobs are retried after an error. A short lease has them repeated soon after a machine vanishes.
+	retried := cluster.RunOptions{Retries: 10, LostAfter: 10 * time.Second}
 	_, err := node.Spawn(ctx, "scans",
-		Ingest.Serve(ingester{node.Named("scans")}.ingest).WithDefaults(repeatable),
-		Read.Serve(read).WithDefaults(repeatable).WithLimit(2),
-		SelfTest.Serve(selfTest).AtLeastOnce().WithSchedule(cluster.Schedule{Cron: "0 3 * * *"}),
+		Ingest.Serve(ingester{node.Named("scans")}.ingest).WithDefaults(retried),
+		Read.Serve(read).WithDefaults(retried).WithLimit(2),
+		SelfTest.Serve(selfTest).WithRetries(3).WithSchedule(cluster.Schedule{Cron: "0 3 * * *"}),
 	)
 	return err
 }

@@ -46,8 +46,8 @@ func main() {
 				http.Error(w, "in must be a duration like 24h", http.StatusBadRequest)
 				return
 			}
-			// It is repeated if a node fails just as the reminder fires.
-			options := cluster.RunOptions{Delay: delay, AtLeastOnce: true, LostAfter: 10 * time.Second}
+			// A short lease has it repeated soon if a machine vanishes just as the reminder fires.
+			options := cluster.RunOptions{Delay: delay, LostAfter: 10 * time.Second}
 			if _, err := Remind.Queue(r.Context(), twin(r), r.FormValue("chore"), options); err != nil {
 				http.Error(w, err.Error(), http.StatusBadGateway)
 			}

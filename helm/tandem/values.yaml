@@ -249,7 +249,7 @@ node:
   # How long a stopping node still accepts work, until all of Kubernetes has noticed.
   preStopGrace: 5s
   # After that, how long running work may continue while other nodes take new work, like 8h. The pod ends as soon as its
-  # work has ended. The rest is canceled.
+  # work has ended. The rest is canceled, and its queued runs start again.
   drainGrace: 1h
   # How long canceled work may take to end. The chart computes the pods' terminationGracePeriodSeconds from these
   # three values and the ladders of pools.
@@ -258,8 +258,8 @@ node:
   # machines stall, in all groups. If empty, 3s.
   linkTimeout: ""
   # [The lease](#pods-that-vanish) of runs that set none themselves, from 10s to 144h. If no registrar confirms a pod for so
-  # long, its runs are killed, and then count as lost. If empty, only runs in a group have a lease; with `never`, these
-  # have none either.
+  # long, its runs are killed, and then count as lost. If empty, runs have the default lease; with `never`, they have
+  # none.
   lostAfter: 15m
   # [Another image](#your-own-workers), if the programs of a pool need one. Empty fields are taken from `image`.
   image: {repository: "", tag: ""}
