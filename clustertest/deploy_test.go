@@ -33,13 +33,13 @@ func TestDeploy_losesNoRunAndRepeatsNone(t *testing.T) {
 		if _, err := must.Get(oldScan.Queue(ctx, scans, before{}, cluster.RunOptions{})).Wait(ctx); err == nil || begun.Load() != 1 {
 			t.Errorf("a handler has begun %d times, and its run ends with %v", begun.Load(), err)
 		}
-		if _, err := must.Get(scan.Queue(ctx, scans, arg, cluster.RunOptions{})).Wait(ctx); err == nil || !strings.Contains(err.Error(), "DPI") {
-			t.Errorf("without new code, got %v, want an error that names the field", err)
+		if _, err := must.Get(scan.Queue(ctx, scans, arg, cluster.RunOptions{DeployWait: -1})).Wait(ctx); err == nil || !strings.Contains(err.Error(), "DPI") {
+			t.Errorf("without new code or a wait, got %v, want an error that names the field", err)
 		}
 
 		var waits []func(context.Context) (int, error)
 		for _, f := range []cluster.Func[after, int]{scan, added} {
-			waits = append(waits, must.Get(f.Queue(ctx, scans, arg, cluster.RunOptions{DeployWait: time.Minute})).Wait)
+			waits = append(waits, must.Get(f.Queue(ctx, scans, arg, cluster.RunOptions{})).Wait)
 		}
 		time.Sleep(15 * time.Second)
 		serve := func(ctx context.Context, _ after) (int, error) {
@@ -79,7 +79,7 @@ func TestDeploy_runsWaitForAVersionThatIsAway(t *testing.T) {
 
 		var waits []func(context.Context) (int, error)
 		for _, f := range []cluster.Func[after, int]{scan, added} {
-			waits = append(waits, must.Get(f.Queue(ctx, scans, arg, cluster.RunOptions{})).Wait)
+			waits = append(waits, must.Get(f.Queue(ctx, scans, arg, cluster.RunOptions{DeployWait: -1})).Wait)
 		}
 		time.Sleep(30 * time.Second)
 		must.Get(c.Node("second").Spawn(ctx, "scans", scan.Serve(serve), added.Serve(serve)))

@@ -95,9 +95,9 @@ func (s *Spec) Kind() runopt.Kind {
 	return runopt.Work
 }
 
-// AwaitsEndpoint reports whether s may be queued for a function that no actor has yet.
+// AwaitsEndpoint reports whether s may be queued for an endpoint that no actor has yet.
 func (s *Spec) AwaitsEndpoint() bool {
-	return runopt.Resolve(s.Kind(), &s.Options, runopt.Policy{}).DeployWait > 0 && s.Program == nil
+	return runopt.Resolve(s.Kind(), &s.Options, runopt.Policy{}).DeployWait > 0
 }
 
 // Relate sets the fields by which a new run of s refers to others.

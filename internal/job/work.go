@@ -9,10 +9,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // DefaultEndpoint is the endpoint of a pool of programs, unless its settings name another.
-const DefaultEndpoint = "run"
+const DefaultEndpoint = spread.DefaultEndpoint
 
 // A Work is what a job does, with the functions by which it reaches its client. These run on the goroutine of
 // [Job.Run].

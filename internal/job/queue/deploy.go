@@ -1,9 +1,11 @@
 package queue
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // A Code identifies the code that an actor runs. Without Actor, it stands for all actors with its Hash.
@@ -37,4 +39,25 @@ type Deploy struct {
 	Until      time.Time `cbor:"2,keyasint,omitzero"`  // The end of its deploy wait, once that has begun.
 	IsWaiting  bool      `cbor:"3,keyasint,omitempty"` // That end has not come.
 	Reason     string    `cbor:"4,keyasint,omitempty"` // That of the last mismatch.
+}
+
+// HasWaited reports whether the deploy wait is over.
+func (d *Deploy) HasWaited() bool { return !d.Until.IsZero() && !d.IsWaiting }
+
+// MayAwait reports whether a run may wait for a deploy to bring the endpoint wanted to an actor that has these endpoints.
+//
+// A client that does not know the actor tries one reading of its request after another, until one is not refused: first
+// a program and then a function, and without a name, first the default endpoint and then the name of the actor. So a
+// reading must be refused if a later one fits better.
+func MayAwait(actor, wanted string, has []string) bool {
+	function := spread.Function(wanted)
+	if function == spread.DefaultEndpoint && slices.Contains(has, actor) {
+		return false
+	}
+	return wanted == function || HasPrograms(has) && !slices.Contains(has, function)
+}
+
+// HasPrograms reports whether an actor with these endpoints is a pool of programs.
+func HasPrograms(endpoints []string) bool {
+	return slices.ContainsFunc(endpoints, func(e string) bool { return e != spread.Function(e) })
 }

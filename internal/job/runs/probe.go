@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
@@ -61,4 +62,15 @@ func (e Endpoints) Check(actor, endpoint string) error {
 	// The text must differ from that of a refused call. Otherwise a client would conclude that the missing endpoint is
 	// the one that it called to start the run.
 	return fmt.Errorf("%w: actor %q declares %s, but not %q", cluster.ErrNoEndpoint, actor, e, endpoint)
+}
+
+// MayAwait is [queue.MayAwait] for an actor that has e.
+func (e Endpoints) MayAwait(actor, endpoint string) bool {
+	var names []string
+	for i, part := range strings.Split(string(e), `"`) {
+		if isQuoted := i%2 == 1; isQuoted {
+			names = append(names, part)
+		}
+	}
+	return queue.MayAwait(actor, endpoint, names)
 }

@@ -124,24 +124,28 @@ func (c Client) Put(ctx context.Context, name string, d *Definition) (state queu
 }
 
 // put stores s. If the dispatcher does not know the actor or cannot validate the endpoint, put probes the live actors
-// of that name. As soon as one has the endpoint, put sends s again, marked as checked.
+// of that name. If one has the endpoint, or may get it by a deploy, put sends s again, marked as checked.
 func (c Client) put(ctx context.Context, s *queue.Schedule, awaitsEndpoint bool) (queue.ScheduleState, error) {
 	r := queue.ScheduleRequest{Action: queue.PutSchedule, Put: s}
 	state, err := c.askOne(ctx, r)
 	if !queue.IsRefused(err, queue.AskNode) && !queue.IsRefused(err, queue.Unknown) {
 		return state, err
 	}
-	name := s.Template.Record.Run.Actor.Name
+	name, endpoint := s.Template.Record.Run.Actor.Name, s.Template.Waiting.Endpoint
 	actors, err := c.Node.QueryAll(ctx, name)
 	for _, p := range actors {
 		endpoints, ok := runs.Probe(ctx, p)
 		if !ok {
 			continue
 		}
-		if err = endpoints.Check(name, s.Template.Waiting.Endpoint); err == nil || awaitsEndpoint {
-			s.Template.Checked = true
-			return c.askOne(ctx, r)
+		if err = endpoints.Check(name, endpoint); err == nil {
+			s.Template.Checked, s.Template.GoActor = true, p.ID().UUID
+			break
 		}
+		s.Template.Checked = s.Template.Checked || awaitsEndpoint && endpoints.MayAwait(name, endpoint)
+	}
+	if s.Template.Checked {
+		return c.askOne(ctx, r)
 	}
 	return state, cmp.Or(err, fmt.Errorf("%w: no actor %q answers", cluster.ErrUnreachable, name))
 }

@@ -26,6 +26,9 @@ func IsQueue(endpoint string) bool { return endpoint == BacklogEndpoint || endpo
 // their input or output stays unread, so logs leave that out.
 const ProgramSuffix = ":exec"
 
+// DefaultEndpoint is the endpoint of a pool of programs, unless its settings name another.
+const DefaultEndpoint = "run"
+
 // Function returns the name by which users know an endpoint, which lacks the [ProgramSuffix].
 func Function(endpoint string) string { return strings.TrimSuffix(endpoint, ProgramSuffix) }
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -60,9 +60,9 @@ func deployNeeds(w *queue.Waiting) (mismatched string, wait order.DeployWait) {
 	switch {
 	case w.Deploy.IsWaiting:
 		wait = order.Waits
-	case !w.Deploy.Until.IsZero():
+	case w.Deploy.HasWaited():
 		wait = order.HasWaited
-	case w.Extras().DeployWait > 0:
+	case w.DeployWait() > 0:
 		wait = order.MayWait
 	}
 	return strings.Join(keys, ""), wait
@@ -83,7 +83,7 @@ func (s *queueState) undoBegin(e *store.Entry, r queue.Return) *store.Entry {
 	run.Kept, run.Attached = false, 0
 	run.Progress = nil
 	e.Waiting = new(*w)
-	e.Waiting.HasSpare, e.Waiting.Cancel = false, s.cancelOfSnoozed(a, run)
+	e.Waiting.Cancel = s.cancelOfSnoozed(a, run)
 	if t.request() == nil { // A node must not name the parts of another request, or a wrong size.
 		e.Waiting.Parts, e.Waiting.Size = nil, len(w.Request)
 	} else if t.IsHeld {
@@ -97,6 +97,12 @@ func isLateMismatch(r queue.Return) bool { return r.Mismatch != nil && r.Mismatc
 
 // noteMismatch records m in the returned run e, and begins its deploy wait.
 func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
+	e.Waiting.Deploy.Reason = fmt.Sprintf("%.*s", queue.MaxMismatchReason, m.Reason)
+	s.round.beginDeployWait(e.Waiting, m.Wait)
+	if lease.IsEntity(e.Record.Run.Actor.Name) {
+		s.round.delayRejected(e, m.Wait)
+		return
+	}
 	s.pools.invalidateActors() // An actor with other code may just have started.
 	name := subqueueOf(&e.Record.Run).Actor
 	isHad := func(c queue.Code) bool { // What the run says about other code is dropped.
@@ -118,8 +124,7 @@ func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {
 		}
 		return !isHad(c)
 	})
-	d.Mismatched, d.Reason = append(d.Mismatched, added), fmt.Sprintf("%.*s", queue.MaxMismatchReason, m.Reason)
-	s.round.beginDeployWait(e.Waiting, m.Wait)
+	d.Mismatched = append(d.Mismatched, added)
 }
 
 // beginDeployWait lets w wait for that long, unless its wait has begun earlier.
@@ -154,23 +159,23 @@ func (s *queueState) endDeployWait(e *store.Entry) {
 	})
 }
 
-// checkDeployWaits handles the runs with a deploy wait whose endpoint all live actors refuse. No node ever gets these
-// runs, so their wait begins here, and they fail here after it, unless they would go on waiting without one.
+// checkDeployWaits handles the runs with a deploy wait whose endpoint all live actors refuse, and none has ever had. No
+// node gets these runs, so their wait begins here, and they fail here after it.
 func (s *queueState) checkDeployWaits() {
 	for n, refused := range s.offers.refused {
 		_, needs := order.Split(n.endpoint)
-		if refused.since.IsZero() || needs.Deploy == "" {
+		isUnknown := needs.Mismatched == "" && !s.pools.hasHad(n)
+		if refused.since.IsZero() || !isUnknown {
 			continue
 		}
 		hasNeed := func(k *order.Kind) bool {
 			isDue := !k.IsOnHold && !k.IsNotDue
 			return isDue && n == need{order.Subqueue{Actor: k.Actor, Owner: k.Owner()}, k.Wanted()}
 		}
-		isUnknown := needs.Mismatched == "" && !s.pools.hasHad(n)
 		switch {
 		case needs.Deploy == order.MayWait:
 			s.beginDeployWaits(s.order.List(hasNeed))
-		case needs.Deploy == order.HasWaited && isUnknown && s.offers.isRefusedForGood(n):
+		case needs.Deploy == order.HasWaited && s.offers.isRefusedForGood(n):
 			s.endAll(s.order.Extract(hasNeed), ending{state: journal.RunFailed, reason: "never begun, and its wait for a deploy is over: " + refused.why})
 		}
 	}
@@ -183,21 +188,22 @@ func (s *queueState) beginDeployWaits(ids []identity.UUID) {
 	}
 	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool {
 		if s.stillWaits(e) {
-			s.advance(e, func(w *queue.Waiting) { s.round.beginDeployWait(w, w.Extras().DeployWait) })
+			s.advance(e, func(w *queue.Waiting) { s.round.beginDeployWait(w, w.DeployWait()) })
 		}
 		return true
 	}})
 }
 
-// mayAwaitEndpoint reports whether a is accepted without a check of its endpoint, because a deploy may bring that.
-// Clients find out by refusals whether a name is a program or a function, so that holds only for functions.
+// mayAwaitEndpoint reports whether a is accepted without a check of its endpoint, because a deploy may bring that. A
+// live actor is asked first unless it is a pool of functions: it may have the endpoint, or other programs than it declared.
 func (pt *poolTable) mayAwaitEndpoint(a *queue.Add) bool {
-	if a.Waiting.Extras().DeployWait <= 0 || strings.HasSuffix(a.Waiting.Endpoint, spread.ProgramSuffix) {
+	subqueue := subqueueOf(&a.Record.Run)
+	d := pt.lookup(subqueue.Actor)
+	if a.Waiting.DeployWait() <= 0 || !pt.isKnown(subqueue.Actor) || !d.Allows(subqueue.Owner) {
 		return false
 	}
-	subqueue := subqueueOf(&a.Record.Run)
-	last := pt.lookup(subqueue.Actor).Pool
-	return last.NoPrograms && last.Allows(subqueue.Owner)
+	needsNode := !d.NoPrograms && len(pt.actorsOf(subqueue.Actor)) > 0
+	return !needsNode && queue.MayAwait(subqueue.Actor, a.Waiting.Endpoint, d.knownEndpoints())
 }
 
 // noteCode records which code the actor of w runs.

@@ -7,21 +7,25 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // The runs of all entities of a kind wait in one queue, and are offered to the hosts of that kind. So a million keys cost
 // no more than one name. Only the record of a run names its entity, which the node starts.
 
-// returnPause is the least time for which a returned run of an entity is delayed. Up to three times as much is added.
-const returnPause = time.Second
+const (
+	// returnPause is the least time for which a returned run of an entity is delayed. Up to three times as much is added.
+	returnPause = time.Second
+	// Limit (runs): Pause before a run asks again an entity that has rejected it: it grows up to {}, and up to half is added
+	// at random.
+	maxRejectedPause = 30 * time.Second
+)
 
 // checkKind refuses a run or a schedule for an entity, if nothing shows that its kind has ever had a host, or if that is a
 // pool which does not allow the owner.
 func (pt *poolTable) checkKind(a *queue.Add) queue.Answer {
 	subqueue := subqueueOf(&a.Record.Run)
 	switch last := pt.lookup(subqueue.Actor).Pool; {
-	case a.Waiting.Extras().DeployWait > 0:
-		return refusal(queue.Invalid, "the run of an entity cannot wait for a deploy, because its key decides where it works; leave out deploy-wait")
 	case a.Checked:
 		return queue.Answer{}
 	case !pt.isKnown(subqueue.Actor):
@@ -37,6 +41,20 @@ func (rd *round) delayReturned(e *store.Entry) {
 	if lease.IsEntity(e.Record.Run.Actor.Name) {
 		rd.delay(e, returnPause+rand.N(3*returnPause))
 	}
+}
+
+// delayRejected delays the run e, which its entity has rejected, and whose deploy wait is that long. Nothing tells when an
+// entity has other code, so the run asks again, and ever less often.
+func (rd *round) delayRejected(e *store.Entry, wait time.Duration) {
+	left := e.Waiting.Deploy.Until.Sub(rd.now)
+	pause := min(max((wait-left)/4, returnPause), maxRejectedPause)
+	rd.delay(e, min(pause+rand.N(pause/2), left))
+}
+
+// waitOfRejected returns the explanation for users that the run e waits for its entity to get other code.
+func waitOfRejected(e *store.Entry) *journal.Wait {
+	w := &journal.Wait{Cause: journal.WaitNoPool, Pool: subqueueOf(&e.Record.Run).Actor, Text: "its entity lacks the endpoint, or does not take its arguments"}
+	return withEndOfWait(w, &queue.Waiter{DeployUntil: e.Waiting.Deploy.Until}, time.Time{})
 }
 
 // delay lets the waiting run e be due after pause, or when it expires.

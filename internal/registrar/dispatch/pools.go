@@ -120,6 +120,20 @@ func (d nameData) poolFor(owner, endpoint string) (queue.Pool, bool) {
 	return d.Pool, false
 }
 
+// knownEndpoints returns the endpoints that pools declare. For a Go actor, which declares none, it returns those that it
+// is known to have had.
+func (d nameData) knownEndpoints() (all []string) {
+	for _, v := range d.Variants {
+		all = append(all, v.Endpoints...)
+	}
+	for endpoint, exists := range d.Exists {
+		if exists && len(d.Variants) == 0 {
+			all = append(all, endpoint)
+		}
+	}
+	return all
+}
+
 // adopt loads the stored record n, which has what pools declared under one actor name. It ignores a damaged record.
 // Release 0.4 stored only the last declaration, which then becomes the only one in d.Variants. A new revision of the
 // known record always applies; of two different records for one name, the newer wins.
@@ -171,13 +185,17 @@ func (pt *poolTable) declare(p queue.Pool) {
 func (pt *poolTable) noteEndpoint(name, endpoint string, exists bool) {
 	d := pt.names[name].nameData
 	existed, isNoted := d.Exists[endpoint]
-	isNews := !isNoted || exists && !existed
-	hasRoom := isNoted || max(len(d.Exists), len(endpoint)) < maxExists
-	if !isNews || !hasRoom {
+	if isNews := !isNoted || exists && !existed; !isNews || len(endpoint) >= maxExists {
 		return
 	}
 	all := make(map[string]bool)
 	maps.Copy(all, d.Exists)
+	if exists && !isNoted && len(all) >= maxExists { // Typos must not keep out an endpoint that exists.
+		maps.DeleteFunc(all, func(_ string, hasExisted bool) bool { return !hasExisted })
+	}
+	if !isNoted && len(all) >= maxExists {
+		return
+	}
 	all[endpoint] = exists
 	d.Name, d.Exists = name, all
 	pt.save(d)
@@ -218,6 +236,8 @@ func (pt *poolTable) isLoading(name string) bool {
 // client must ask its node. Otherwise the last declaration decides: the run is refused if that declaration rules it
 // out, and gets the zero Answer if the pool's endpoints are not known yet.
 func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.Answer {
+	known := pt.lookup(subqueue.Actor).knownEndpoints()
+	hasOnlyFunctions := len(known) > 0 && !queue.HasPrograms(known)
 	switch last := pt.names[subqueue.Actor].Pool; {
 	case !pt.isKnown(subqueue.Actor):
 		return refusal(queue.Unknown, "the cluster has had no actor %q", subqueue.Actor)
@@ -229,8 +249,8 @@ func (pt *poolTable) checkName(subqueue queue.Subqueue, endpoint string) queue.A
 	case last.Endpoints != nil:
 		// The endpoints are known and the owner is allowed, so the endpoint must be what did not match.
 		return refusal(queue.NoEndpoint, "actor %q has last declared %q, but not %q", subqueue.Actor, last.Endpoints, endpoint)
-	case last.NoPrograms && strings.HasSuffix(endpoint, spread.ProgramSuffix):
-		// The pool is still loading, but is known to have only functions, and the run asks for a program.
+	case (last.NoPrograms || hasOnlyFunctions) && strings.HasSuffix(endpoint, spread.ProgramSuffix):
+		// It is a Go actor, or a pool of functions that is still loading, and the run asks for a program.
 		return refusal(queue.NoEndpoint, "actor %q is no pool of programs", subqueue.Actor)
 	}
 	return queue.Answer{}
@@ -290,7 +310,7 @@ func (pt *poolTable) expireVariants(d nameData) {
 }
 
 // checkTemplate refuses a schedule whose runs no actor would accept, and otherwise returns the zero Answer. a.Checked
-// means only that the client saw the endpoint on a live actor, so the owner's permission is checked regardless.
+// means only that the client has asked a live actor, so the owner's permission is checked regardless.
 func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 	if refused = pt.cfg.checkServers(&a.Waiting); refused.Refusal != 0 {
 		return refused
@@ -300,14 +320,13 @@ func (pt *poolTable) checkTemplate(a *queue.Add) (refused queue.Answer) {
 		return pt.checkKind(a)
 	}
 	pool, isDeclared := pt.names[subqueue.Actor].poolFor(subqueue.Owner, a.Waiting.Endpoint)
-	// A pool declared this endpoint, and allows the owner.
-	if isDeclared {
-		pt.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, true) // The first tick may come during a rollback.
-		return refused
-	}
+	isSeen := a.GoActor != identity.UUID{}
+	a.GoActor = identity.UUID{} // The ticks outlast that actor.
 	switch {
 	case !pool.Allows(subqueue.Owner):
 		return refuseOwner(subqueue.Owner)
+	case isDeclared || isSeen:
+		pt.noteEndpoint(subqueue.Actor, a.Waiting.Endpoint, true) // The first tick may come during a rollback.
 	case !a.Checked && !pt.mayAwaitEndpoint(a):
 		// Nobody has confirmed the endpoint. If an actor is alive, the client is told to ask it. Otherwise the pool's
 		// last declaration decides.

@@ -118,7 +118,9 @@ func (s *queueState) readAhead(ctx context.Context, taken map[identity.UUID]pick
 		cache.taken[order.Subqueue(w.Subqueue)]++
 	}
 	wanted, room := make(map[identity.UUID]bool), maxPrefetchBytes-cache.bytes
-	for w, n := range counts {
+	for asked, n := range counts {
+		w := new(*asked)
+		s.addNeeds(w) // Most runs wait under a longer name than that of their endpoint.
 		subqueue, weight := order.Subqueue(w.Subqueue), s.usage.weightIn(w.Subqueue)
 		if len(slices.DeleteFunc(s.order.Next(subqueue, w.Endpoints, n), cache.wasRead)) == 0 {
 			continue

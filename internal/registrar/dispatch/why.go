@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -30,6 +31,8 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	// The run was restored from a copy that may be outdated, such as a backup.
 	case o.IsOnHold:
 		return &journal.Wait{Cause: journal.WaitHold, Text: "it is on hold until an operator releases it, because it may have run already"}, nil
+	case e.Waiting.Deploy.IsWaiting && lease.IsEntity(r.Actor.Name):
+		return waitOfRejected(e), nil
 	case e.Waiting.IsDelayed && r.NotBefore.After(now):
 		return delayOf(r), nil
 	case hasOpenDependency(e):

@@ -90,6 +90,13 @@ func (c *endpointCache) check(ctx context.Context, p *cluster.Portal, endpoint s
 	return names.Check(p.ID().Name, endpoint)
 }
 
+// mayAwait reports whether a run may wait for a deploy to bring an endpoint that check has missed at actor.
+func (c *endpointCache) mayAwait(actor identity.ActorID, endpoint string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byActor[actor.UUID].MayAwait(actor.Name, endpoint)
+}
+
 // hasAnswered reports whether check has learned the endpoints of actor.
 func (c *endpointCache) hasAnswered(actor identity.UUID) bool {
 	c.mu.Lock()

@@ -74,7 +74,9 @@ func (m *Manager) tryEntity(waiting context.Context, r *run, p *cluster.Portal, 
 		m.outbox.addBegin(r)
 	}
 	if endpoint != nil {
-		r.assignment.worker, r.inGo.IsTask = s, endpoint.IsTask
+		r.assignment.worker = s
+		r.inGo.IsTask, r.inGo.Grace = endpoint.IsTask, endpoint.Grace
+		r.deployWait = r.assignment.waiting.Rules(goPolicy(endpoint)).DeployWait
 	}
 	m.mu.Unlock()
 	if endpoint != nil {
@@ -86,8 +88,11 @@ func (m *Manager) tryEntity(waiting context.Context, r *run, p *cluster.Portal, 
 		m.noteTaken(r)
 		a = m.work(r, p, spec)
 	}
-	// No other actor could take the run, so a missing endpoint fails the attempt.
-	a.looksRefused = a.looksRefused && !errors.Is(a.err, cluster.ErrNoEndpoint)
+	// No other actor could take the run, so a missing endpoint counts like an argument that does not fit.
+	if errors.Is(a.err, cluster.ErrNoEndpoint) {
+		a.IsMismatch = a.IsMismatch || a.isRefusal()
+		a.looksRefused = false
+	}
 	return a, hasMoved
 }
 

@@ -50,10 +50,14 @@ func (r *reserver) reportCode() {
 	}
 }
 
-// mayMove reports whether the dispatcher takes r back after a mismatch.
+// mayMove reports whether the dispatcher takes r back after a mismatch. The key of an entity decides where its run works,
+// so only a deploy can bring that other code.
 func (r *run) mayMove() bool {
 	t := r.assignment
-	return t != nil && t.mayMismatch && !t.isForEntity()
+	if t.isForEntity() {
+		return r.deployWait > 0 && !t.waiting.Deploy.HasWaited()
+	}
+	return t != nil && t.mayMismatch
 }
 
 // prepareMismatch makes r a queued run again, and describes its mismatch err for the dispatcher. m.mu is held.

@@ -30,9 +30,10 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 			return run, err
 		}
 	}
-	// Refuse an endpoint that the actor lacks now, before the run has waited in the queue.
+	// Refuse an endpoint that the actor lacks now, before the run has waited in the queue, unless a deploy may bring it.
 	lacks := m.actors.endpoints.check(ctx, m.node.Portal(s.Actor), s.Spec.Wanted())
-	if lacks != nil && !s.Spec.AwaitsEndpoint() {
+	awaitsDeploy := s.Spec.AwaitsEndpoint() && m.actors.endpoints.mayAwait(s.Actor, s.Spec.Wanted())
+	if lacks != nil && !awaitsDeploy {
 		return run, lacks
 	}
 	// A run may ask to be killed after some time without contact to the registrars. Refuse that if this actor cannot
