@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/base/door"
@@ -36,6 +37,12 @@ func (packageDoor) Named(b runapi.Backend, name string) *Portal {
 // Entity is like Named for an entity.
 func (packageDoor) Entity(b runapi.Backend, kind, key string) *Portal {
 	return clientPortal(b, entity.To(kind, key))
+}
+
+// OnLateResult returns a portal to the actor of p. If an endpoint that is called through it returns a result after its
+// cancel, f gets that result before the call returns.
+func (packageDoor) OnLateResult(p *Portal, f func([]byte)) *Portal {
+	return p.with(func(o *engine.Options) { o.OnLateResult = f })
 }
 
 func clientPortal(b runapi.Backend, r *entity.Route) *Portal {

@@ -170,3 +170,18 @@ func TestOverdue_R21_handlerDoesNotHoldUpTheDrainOfItsNode(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 	})
 }
+
+func TestOverdue_R21_retryAfterALossWaitsForTheHandler(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.spawn(s.back, grind.Serve(s.deaf))
+		run := s.queue(grind, 300, cluster.RunOptions{Retries: 3, RetryOn: "lost", LostAfter: 30 * time.Second})
+		time.Sleep(5 * time.Second)
+		s.Partition(s.back)
+		time.Sleep(2 * time.Minute)
+		s.Heal()
+		if _, err := s.wait(run); err != nil {
+			s.Errorf("Wait returns %v", err)
+		}
+		s.wantWork(2, 1)
+	})
+}

@@ -68,6 +68,9 @@ type Canceled struct {
 	// Kill means that the work gets no time to clean up: pools kill its processes at once. Cancels that
 	// result from this one inherit it.
 	Kill bool
+	// Indirect means that nobody has asked to cancel this work or its actor. It has ended with something else: its
+	// caller, a failed actor, a nursery or a node. Read it in [Canceled.Origin].
+	Indirect bool
 	// Stack shows where the canceled work was. It is the result of the method Trace() string of the error
 	// that its endpoint returned. It may be truncated or empty.
 	Stack string

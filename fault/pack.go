@@ -91,6 +91,7 @@ func (p *packer) packCanceled(c *Canceled, by identity.ActorID, depth int, quote
 		canceller = by
 	}
 	b := &box{Canceller: &canceller, Wave: c.Wave, Hop: c.Hop, Span: c.Span[:], Flaw: clip(c.Flaw, maxFlaw), Kill: c.Kill, Stack: clip(c.Stack, maxStack)}
+	b.Indirect = c.Indirect
 	b.setPath(c.Source, c.Path, c.Elided, by, quoted)
 	cause := c.Cause
 	// Only two levels are left. Use them for the first request and its reason, and skip the cancels in

@@ -100,7 +100,7 @@ func (u *unpacker) rebuild(r *RemoteError, marks []mark) {
 func (u *unpacker) canceled(b *box, depth int) (error, error) {
 	c := &Canceled{
 		Source: b.Source, Path: b.Path, Elided: max(0, b.Elided), Wave: b.Wave, Hop: b.Hop, Flaw: clip(b.Flaw, maxFlaw),
-		Kill: b.Kill, Stack: clip(b.Stack, maxStack), Output: clip(b.Output, maxStack),
+		Kill: b.Kill, Indirect: b.Indirect, Stack: clip(b.Stack, maxStack), Output: clip(b.Output, maxStack),
 	}
 	copy(c.Span[:], b.Span)
 	switch {

@@ -45,6 +45,7 @@ type box struct {
 	Flaw      string             `cbor:"16,keyasint,omitempty"`
 	Kill      bool               `cbor:"17,keyasint,omitempty"`
 	Output    string             `cbor:"18,keyasint,omitempty"`
+	Indirect  bool               `cbor:"25,keyasint,omitempty"`
 }
 
 // A mark says that an error is of the kind that Label stands for. Detail has the error's fields.

@@ -67,7 +67,8 @@
 // after it, such as encoding the result. Its run is not retried. For nodes that do not know
 // done, it should have no_retry: true, too. An error with late: true says that deadline_ms had
 // passed, and counts as the timeout. A frame canceled may have the type and the message of
-// an error with which the job has answered its cancel.
+// an error with which the job has answered its cancel. An error with interrupted: true
+// passes on a problem of a gateway that has this member, so its run is repeated as after a loss.
 //
 // A worker that has caught SIGTERM or SIGINT should send errors in place of results, because
 // its jobs may have returned early, and should retire.

@@ -148,6 +148,8 @@ type Frame struct {
 	Done bool `json:"done,omitempty"` // in an error: the work has succeeded, and something has failed after it
 	Late bool `json:"late,omitempty"` // in an error: the deadline of the job had passed
 
+	Interrupted bool `json:"interrupted,omitempty"` // in an error: it only says that work which the job has called was interrupted
+
 	Mismatch bool `json:"mismatch,omitempty"` // the job does not fit the code of the worker, and has not begun
 	MayMove  bool `json:"may_move,omitempty"` // in a call: a mismatch returns the run to the queue
 	Strict   bool `json:"strict,omitempty"`   // in a call: an unknown member of the argument is a mismatch

@@ -368,7 +368,7 @@ func (s *Side) Traffic() (sent, received, waiting uint64) {
 }
 
 // NewCancel returns a cancel that the actor by requests because of cause. If cause is itself a cancel, the new
-// one belongs to the same wave and is one hop further.
+// one belongs to the same wave and is one hop further. It is indirect, unless the caller changes that.
 func NewCancel(by identity.ActorID, cause error) *fault.Canceled {
 	cause = fault.Sane(cause)
 	kill := isKill(cause)
@@ -380,13 +380,13 @@ func NewCancel(by identity.ActorID, cause error) *fault.Canceled {
 	if cause == shutdown.ErrRequested || cause == actorcontext.ErrAsked || cause == context.Canceled {
 		cause = nil // A plain request.
 	}
-	c := &fault.Canceled{Canceller: by, Cause: cause, Wave: identity.New(), Hop: 1, Kill: kill}
+	c := &fault.Canceled{Canceller: by, Cause: cause, Wave: identity.New(), Hop: 1, Kill: kill, Indirect: true}
 	if up, ok := errors.AsType[*fault.Canceled](cause); ok {
 		c.Wave = up.Wave
 		c.Hop = up.Hop + 1
 		c.Span = up.Span
 		if up.Hop == 0 && up.Canceller.Equal(by) && cause == error(up) { //nolint:errorlint // A wrapper adds a reason.
-			c.Cause = up.Cause // The actor made up itself, to cancel several contexts in one wave. It relays nothing.
+			c.Cause, c.Indirect = up.Cause, up.Indirect // The actor made up itself, to cancel several contexts in one wave. It relays nothing.
 		}
 	}
 	return c

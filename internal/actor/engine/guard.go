@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/mailbox"
+	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
 
 // This file passes the work of a term through its gate.
@@ -61,6 +62,7 @@ func guard[P driver.Peer](a *Actor, e entrant, endpoint func(context.Context, P,
 			}
 			t.owner.Used()
 			if !hasReturned {
+				attempt.Of(ctx).NoteReturn(errPanicked) // The cancel that follows is no stop for this handler.
 				t.owner.Panicked(a)
 			}
 		}()

@@ -33,6 +33,7 @@ func (n *Node) CancelAll(ctx context.Context, targets []journal.Target, cause er
 	ctx, end := n.BeginCancel(ctx, cause, "")
 	defer end()
 	wave := driver.NewCancel(me, cause)
+	wave.Indirect = false
 	wave.Wave = canceltrace.From(ctx).ID()
 	// The requests are sent even if ctx is done, so their timeout does not derive from it.
 	timeout, stop := context.WithTimeout(context.Background(), n.Cfg.CancelGrace)

@@ -43,6 +43,8 @@ type Options struct {
 	ReadLate bool                          // Accept what the child sends after the opener's cancel.
 	Grace    time.Duration                 // How long the child may take to end, if longer than CancelGrace.
 	OnEnd    []func(actorcontext.Snapshot) // Called with the last state of the context.
+
+	OnLateResult func([]byte) // Called with what the endpoint has returned although it had been canceled, if anything.
 }
 
 // begin applies o, which may be nil, to a parent's side that has not been opened yet.
@@ -63,6 +65,12 @@ func (o *Options) end(s *driver.Parent) {
 	}
 	for _, f := range o.OnEnd {
 		f(s.State())
+	}
+	if o.OnLateResult == nil {
+		return
+	}
+	if late := s.LateResult(); late != nil {
+		o.OnLateResult(late)
 	}
 }
 

@@ -38,8 +38,9 @@ func (a *Actor) checkPolicy(e *driver.Endpoint) error {
 	if p.Shared != nil && lease.IsEntity(a.ID.Name) {
 		return fmt.Errorf("%w: no limit holds for the work of an entity: leave out ShareLimit, or queue the work at an ordinary actor", fault.ErrMisuse)
 	}
-	if p.IsAtLeastOnce && lease.IsEntity(a.ID.Name) {
-		return fmt.Errorf("%w: the runs of an entity get no defaults from its endpoints: set AtLeastOnce in their RunOptions instead", fault.ErrMisuse)
+	saysHowOften := p.Defaults.AtLeastOnce || p.Defaults.AtMostOnce || p.Defaults.Retries < 0
+	if saysHowOften && lease.IsEntity(a.ID.Name) {
+		return fmt.Errorf("%w: the runs of an entity get no defaults from its endpoints: set AtMostOnce or AtLeastOnce in their RunOptions instead", fault.ErrMisuse)
 	}
 	if p.Shared != nil && e.Mailbox != nil { // Its runs would fill the limit while they wait for their turns.
 		return fmt.Errorf("%w: its mailbox already limits it to one run at a time: leave it out of ShareLimit", fault.ErrMisuse)

@@ -221,7 +221,7 @@ func failureOfRun(s *api.RunState) *runapi.Failure {
 	}
 	switch s.State {
 	case journal.RunCanceled:
-		f.Kind = runapi.Canceled
+		f.Kind, f.IsIndirect = runapi.Canceled, s.Drained
 	case journal.RunDeadline:
 		f.Kind, f.Text = runapi.Deadline, fmt.Sprintf("the run %v was not done in time: %s", s.ID, s.Reason)
 	case journal.RunLost:

@@ -104,7 +104,7 @@ func (j *Jobs) Remove(id identity.UUID, failure error) {
 		cause := fmt.Errorf("the calling job has failed: %.*s", maxReason, failure.Error())
 		// Those who watch the job for its requests get this cancel when the endpoint returns. Wave is the id of the
 		// cancel, and Hop counts the one step from the job to its requests.
-		e.cancel = &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1}
+		e.cancel = &cluster.Canceled{Canceller: state.Me, Cause: cause, Wave: identity.New(), Hop: 1, Indirect: true}
 	}
 	// Late requests need only the job's ancestors and its caller, so the context can be freed.
 	e.lineage = lineageOf(e.ctx)

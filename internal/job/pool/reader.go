@@ -15,13 +15,14 @@ import (
 
 // An answer is what the frame that ends a job has said.
 type answer struct {
-	result payload
-	err    error
-	stack  string       // What the job adds to its cancel, if one has ended it: where it was, and its own error.
-	clean  bool         // See [worker.Frame].
-	left   string       // See [worker.Frame].
-	others []int        // The child processes that belong to other jobs of the worker, or to none.
-	mark   process.Mark // When the answer arrived; only set if the worker runs several jobs at once.
+	result        payload
+	err           error
+	stack         string       // What the job adds to its cancel, if one has ended it: where it was, and its own error.
+	clean         bool         // See [worker.Frame].
+	isInterrupted bool         // Likewise.
+	left          string       // See [worker.Frame].
+	others        []int        // The child processes that belong to other jobs of the worker, or to none.
+	mark          process.Mark // When the answer arrived; only set if the worker runs several jobs at once.
 
 	isDone     bool // The handler has succeeded, even if err is set.
 	isLate     bool // See [worker.Frame].
@@ -117,7 +118,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		a.err = &JobError{Type: f.Type, Message: f.Message, Stack: f.Trace}
 		a.errorType, a.stack = fmt.Sprintf("%.200s", f.Type), detailOf(f)
 		a.isDone, a.isLate = f.Done, f.Late
-		a.isMismatch = f.Mismatch
+		a.isMismatch, a.isInterrupted = f.Mismatch, f.Interrupted
 		// An error that the handler declared, or gave a retry hint for, does not count against the worker's health.
 		a.isExpected = f.Code == worker.CodeExpected || f.NoRetry || f.RetryMS > 0
 		a.isExpected = a.isExpected || f.Mismatch

@@ -63,7 +63,7 @@ func (p *Pool) explainSignal(j *job, err error) error {
 	case !isStopping:
 		return err
 	}
-	stop := &cluster.Canceled{Canceller: node.ID(), Cause: shutdownError{}, Wave: identity.New()}
+	stop := &cluster.Canceled{Canceller: node.ID(), Cause: shutdownError{}, Wave: identity.New(), Indirect: true}
 	if t := j.tracker; t != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()

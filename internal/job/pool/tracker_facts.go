@@ -36,7 +36,7 @@ func (j *job) noteEnd(err error) {
 	if a == nil {
 		return
 	}
-	t.facts.IsMismatch = a.isMismatch
+	t.facts.IsMismatch, t.facts.IsInterrupted = a.isMismatch, a.isInterrupted
 	t.facts.IsLate = a.hasSeenDeadline() && j.isTimedOut()
 	if j.answeredBeforeStop && !t.facts.IsLate {
 		// A job that has hit a limit may have lost a part of its work, whatever it answers.

@@ -18,15 +18,7 @@ const cancelNote = "; it was canceled by "
 // NameCancel gives the lost run r the canceller and the reason of the oldest of cancels. It skips those that are nil or
 // in nobody's name. A run that is not lost, or has a canceller, stays as it is.
 func NameCancel(r *journal.Run, cancels ...*Cancel) {
-	var first *Cancel
-	for _, c := range cancels {
-		if c == nil || c.By.Name == "" {
-			continue
-		}
-		if first == nil || identity.Born(c.ID).Before(identity.Born(first.ID)) {
-			first = c
-		}
-	}
+	first := oldest(cancels)
 	if first == nil {
 		return
 	}
@@ -67,4 +59,17 @@ func CancelsOf(r *journal.Run, cancels []journal.KeptCancel) (found []*Cancel) {
 		}
 	}
 	return found
+}
+
+// oldest returns the oldest of cancels, or nil. It skips those that are nil or in nobody's name.
+func oldest(cancels []*Cancel) (first *Cancel) {
+	for _, c := range cancels {
+		if c == nil || c.By.Name == "" {
+			continue
+		}
+		if first == nil || identity.Born(c.ID).Before(identity.Born(first.ID)) {
+			first = c
+		}
+	}
+	return first
 }

@@ -27,19 +27,20 @@ type Problem struct { //nolint:errname // The word of the RFC.
 	Instance string         `json:"instance,omitempty" format:"uri" example:"https://example.com/error-log/abc123" doc:"A URI reference that identifies the specific occurrence of the problem."`
 	Errors   []*ErrorDetail `json:"errors,omitempty" doc:"Optional list of individual error details"`
 
-	Code      string   `json:"code,omitempty" doc:"What went wrong, for programs; also the end of type." example:"not-found"`
-	Hint      string   `json:"hint,omitempty" doc:"What to do now."`
-	Canceller string   `json:"canceller,omitempty" doc:"Who canceled the work."`
-	Reason    string   `json:"reason,omitempty" doc:"Why the work was canceled."`
-	Source    string   `json:"source,omitempty" doc:"Whose failure it is: name@node of an actor."`
-	ErrorType string   `json:"error_type,omitempty" doc:"Type of the error at its source."`
-	Grace     string   `json:"grace,omitempty" doc:"With the error_type too_slow: how long the handler of source has had to end after its cancel."`
-	Rejected  bool     `json:"rejected,omitempty" doc:"With the code failed: a Go actor has rejected the argument, so the fault is the caller's."`
-	Stack     string   `json:"stack,omitempty" doc:"The stack trace of a failure. For canceled work, where it was: its stack trace, or the end of its standard error."`
-	Link      string   `json:"link,omitempty" doc:"The page of the failed or canceled work in the dashboard, if its address is known."`
-	Begun     *bool    `json:"begun,omitempty" doc:"false if it is certain that the work of this request has not begun. Absent or true if it may have."`
-	Limit     int64    `json:"limit,omitempty" doc:"With the code too-large, how many bytes are allowed, if that is known."`
-	Stopped   []string `json:"stopped,omitempty" doc:"If the cancel of an owner's work or of several actors has failed in part, what it has canceled, for people."`
+	Code        string   `json:"code,omitempty" doc:"What went wrong, for programs; also the end of type." example:"not-found"`
+	Hint        string   `json:"hint,omitempty" doc:"What to do now."`
+	Canceller   string   `json:"canceller,omitempty" doc:"Who canceled the work."`
+	Reason      string   `json:"reason,omitempty" doc:"Why the work was canceled."`
+	Source      string   `json:"source,omitempty" doc:"Whose failure it is: name@node of an actor."`
+	ErrorType   string   `json:"error_type,omitempty" doc:"Type of the error at its source."`
+	Interrupted bool     `json:"interrupted,omitempty" doc:"The work has neither failed by itself, nor has anybody asked to cancel it: a drain, a lost link or a failure beside it has ended it."`
+	Grace       string   `json:"grace,omitempty" doc:"With the error_type too_slow: how long the handler of source has had to end after its cancel."`
+	Rejected    bool     `json:"rejected,omitempty" doc:"With the code failed: a Go actor has rejected the argument, so the fault is the caller's."`
+	Stack       string   `json:"stack,omitempty" doc:"The stack trace of a failure. For canceled work, where it was: its stack trace, or the end of its standard error."`
+	Link        string   `json:"link,omitempty" doc:"The page of the failed or canceled work in the dashboard, if its address is known."`
+	Begun       *bool    `json:"begun,omitempty" doc:"false if it is certain that the work of this request has not begun. Absent or true if it may have."`
+	Limit       int64    `json:"limit,omitempty" doc:"With the code too-large, how many bytes are allowed, if that is known."`
+	Stopped     []string `json:"stopped,omitempty" doc:"If the cancel of an owner's work or of several actors has failed in part, what it has canceled, for people."`
 	// RetryAfter is also sent as the Retry-After header.
 	RetryAfter int `json:"retry_after,omitempty" doc:"After how many seconds to try again."`
 

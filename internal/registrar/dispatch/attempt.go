@@ -35,8 +35,11 @@ func (s *queueState) applyReports(x *queue.Exchange) (a queue.Answer) {
 		if record.Partial {
 			e.Source = store.FromList
 		}
+		by := record.Run.Canceller
 		if s.endAttempt(e) {
 			a.Retried = append(a.Retried, e.ID())
+		} else if record.Run.MayRetry() {
+			s.noteCrossed(&a, e.ID(), by)
 		}
 	}
 	for _, r := range x.Returned {
@@ -64,7 +67,7 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	if stored != nil && stored.Record.Run.Attempts != nil && stored.Record.Run.Moves > r.Moves {
 		return true
 	}
-	s.nameCancel(r)
+	s.nameCancel(end.Record)
 	// Merge keeps whichever state is the later one.
 	if a == nil || a.run.Node != r.Node {
 		s.round.write(store.Merge(s.round.entries[r.ID], end))

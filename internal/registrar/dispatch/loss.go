@@ -191,16 +191,26 @@ func (s *queueState) readKeptCancels(ctx context.Context, node identity.UUID) (e
 	return err
 }
 
-// nameCancel makes r name its first cancel, if it is lost.
-func (s *queueState) nameCancel(r *journal.Run) {
-	if r.State != journal.RunLost { // This saves the lookups at the end of nearly every attempt.
+// nameCancel makes end name the first cancel of its run, if it is lost, or a retry could have followed it. Clients may have
+// seen any other end already.
+func (s *queueState) nameCancel(end *journal.RunRecord) {
+	r := &end.Run
+	isUndecided := r.MayRetry() && r.State != journal.RunOK
+	if r.State != journal.RunLost && !isUndecided { // This saves the lookups at the end of nearly every attempt.
 		return
 	}
 	cancels := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
 	if a := s.assigned.of(r.ID); a != nil {
 		cancels = append(cancels, a.cancel, s.markers.cancelOf(r))
 	}
-	queue.NameCancel(r, cancels...)
+	queue.CrossCancelIn(end, cancels...)
+}
+
+// noteCrossed adds the stored end of a run to a if that names another canceller than by, whom its node has reported.
+func (s *queueState) noteCrossed(a *queue.Answer, run identity.UUID, by identity.ActorID) {
+	if e := s.round.runAt(run); e != nil && !e.IsOpen() && e.Record.Run.Canceller != by {
+		a.Crossed = append(a.Crossed, *publicRun(e))
+	}
 }
 
 // lossReason returns what follows the name of the node in the reason of the lost run r.

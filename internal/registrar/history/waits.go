@@ -36,8 +36,6 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 		// A waiter is returned if only the dispatcher can know the cause.
 		if r.Waits, waiter = dispatch.WhyWaits(e, now); waiter != nil {
 			asked, waiters = append(asked, r), append(waiters, *waiter)
-		} else if r.Waits != nil && r.After != (identity.UUID{}) { // Only the dispatcher knows what it cannot keep for a step.
-			asked, waiters = append(asked, r), append(waiters, queue.Waiter{Run: r.ID})
 		}
 	}
 	// A registrar without a queue has no dispatcher.
@@ -55,11 +53,6 @@ func (h *History) explainWaits(runs []journal.Run, entries []*store.Entry) {
 	}
 	for i, w := range a.Waits[:min(len(a.Waits), len(asked))] {
 		asked[i].Waits = cmp.Or(asked[i].Waits, w)
-	}
-	for _, r := range asked {
-		if earlier, isUnkept := a.Unkept[r.ID]; isUnkept {
-			warnOfUnkept(r, earlier)
-		}
 	}
 }
 
@@ -84,14 +77,5 @@ func (h *History) nameOverdue(runs []journal.Run) {
 		for _, w := range behind[e.ID()] {
 			w.Text += fmt.Sprintf("; that run was told to stop, but its handler on %v has not returned", e.Record.Run.Actor.Node)
 		}
-	}
-}
-
-// warnOfUnkept makes the waiting step r say that the queue has no copy of the result of earlier.
-func warnOfUnkept(r *journal.Run, earlier identity.UUID) {
-	warning := fmt.Sprintf("the result of run %s is too large to keep, so this run can read it only while the node of that run has it", journal.Short(earlier))
-	r.Reason = cmp.Or(r.Reason, warning)
-	if r.Waits != nil {
-		r.Waits.Text += "; " + warning
 	}
 }

@@ -16,6 +16,8 @@ type Facts struct {
 	IsDone bool
 	// HasFailed says that the handler had run, and returned an error before any stop reached it.
 	HasFailed bool
+	// IsInterrupted says that this error of a worker is only the interruption of work that its job has called.
+	IsInterrupted bool
 	// IsMismatch says that the argument does not fit the code, so the handler has not begun.
 	IsMismatch bool
 

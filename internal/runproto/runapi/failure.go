@@ -46,6 +46,7 @@ type Failure struct {
 
 	IsTemporary  bool // Another try may succeed.
 	MayHaveActed bool // The request may have had its effect all the same.
+	IsIndirect   bool // For Canceled: nobody has asked for that.
 
 	Source, Canceller identity.ActorID
 	Type, Stack       string
@@ -109,7 +110,7 @@ func (f *Failure) err(r *Request) error {
 		}
 		return remote
 	case Canceled:
-		c := &fault.Canceled{Canceller: f.Canceller, Source: f.Source, Stack: f.Stack}
+		c := &fault.Canceled{Canceller: f.Canceller, Source: f.Source, Stack: f.Stack, Indirect: f.IsIndirect}
 		if f.Text != "" && f.Text != c.Reason() { // That is the text for a cancel without a cause.
 			c.Cause = errors.New(f.Text)
 		}

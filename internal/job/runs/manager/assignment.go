@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -220,14 +221,37 @@ func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 // acknowledged that end. It marks the end as final, also on disk, so that the run is not retried. c.mu is held.
 func (c *consumer) forbidRetry(id identity.UUID, why error) {
 	for i := range c.ended {
-		if end := &c.ended[i].record; end.Run.ID == id && !end.NoRetry {
-			end.NoRetry = true
-			// The end of a run that has snoozed names no canceller, so the dispatcher must.
-			if by, ok := errors.AsType[*cluster.Canceled](why); ok && c.ended[i].requeue != nil {
-				c.ended[i].requeue.Cancel = &queue.Cancel{Run: id, By: by.Origin().Canceller, Reason: by.Origin().Reason(), Wave: by.Wave, Span: by.Span}
-			}
-			c.outbox.addEnd(*end, c.ended[i].requeue)
+		e := &c.ended[i]
+		if e.record.Run.ID != id || e.record.NoRetry {
+			continue
 		}
+		e.record.NoRetry = true
+		if by, ok := errors.AsType[*cluster.Canceled](why); ok {
+			cancel := cancelOf(by)
+			cancel.Run = id
+			queue.CrossCancelIn(&e.record, cancel)
+			if e.requeue != nil { // The end of a run that has snoozed names no canceller, so the dispatcher must.
+				e.requeue.Cancel = cancel
+			}
+		}
+		c.outbox.addEnd(e.record, e.requeue)
+	}
+}
+
+// adoptCancel gives the undecided end of a run the canceller of stored, which is that end as the dispatcher has stored it.
+// m.mu is held.
+func (m *Manager) adoptCancel(stored *journal.Run) {
+	r := m.all[stored.ID]
+	if r == nil || r.undecidedEnd == nil || stored.Canceller == r.undecidedEnd.Run.Canceller {
+		return
+	}
+	end := r.undecidedEnd
+	if detail := queue.CrossCancel(&end.Run, &queue.Cancel{By: stored.Canceller, Reason: stored.Reason, Replaces: stored.Replaced}); detail != "" {
+		end.Source, end.ErrorType = "", ""
+		end.Stack = strings.TrimSpace(detail + "\n" + end.Stack)
+	}
+	if end.Run.State == journal.RunLost { // Its reason has that of the cancel.
+		end.Run.Reason = stored.Reason
 	}
 }
 

@@ -52,6 +52,8 @@ type runHost interface {
 	openSlot(actor *cluster.Portal, endpoint string) goworker.Slot
 	// openCounter returns a counter for a lane of a Go actor, or nil unless that is on this node.
 	openCounter(actor *cluster.Portal, lane string, granted chan struct{}) goworker.Counter
+	// adoptCancel precedes decide if the stored end of a run names a canceller. The manager's lock is held.
+	adoptCancel(stored *journal.Run)
 	// decide says whether the dispatcher retries a run whose attempt has ended. The manager's lock is held.
 	decide(id identity.UUID, isRetried bool)
 }

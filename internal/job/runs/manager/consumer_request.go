@@ -138,8 +138,14 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 // more runs the node could get. A lease is how long a run may work without contact to the registrars. If only a part of
 // an ended run's record was sent, c.outbox keeps the record until all of it is stored. c.mu is held.
 func (c *consumer) settleRequest(req *request, a *queue.Answer) {
+	for i := range a.Crossed {
+		c.host.adoptCancel(&a.Crossed[i])
+	}
 	for i := range req.Ended {
 		e := &c.ended[i]
+		if sent := &req.Ended[i].Run; sent.Canceller.Name != "" {
+			c.host.adoptCancel(sent)
+		}
 		delete(c.held, e.record.Run.ID)
 		c.decrementBusy(e.reserver.pool)
 		if !e.record.Partial {

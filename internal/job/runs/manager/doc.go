@@ -31,11 +31,13 @@
 //	    a second, and never begins after a cancel.
 //	R19 Workers and their nodes only report facts. One function decides from them how an
 //	    attempt has ended, who has canceled it, and whether a retry may follow.
-//	R20 A result that is too large for the history is offered to the queue until that has it,
-//	    and again at the stop, unless the run is private. It stays in memory until the first
-//	    answer, within a bound. At the stop, the notes get it unless the queue has no use for it.
+//	R20 A result that is too large for its record is stored before the run ends, unless the run
+//	    is private. So are the large arguments of an unqueued run that fails. While the servers
+//	    are away, they stay in memory, and at the stop the notes get them.
 //	R21 A run whose Go handler ignores a stop stays open until the handler returns, or its
 //	    node is gone. The run and its cancels say so after the grace period.
+//	R22 A cancel that nobody has asked for ends no run as canceled, except for the drain
+//	    of its node. A cancel that somebody has asked for is named, whatever it crosses.
 //
 // # Inside
 //

@@ -181,7 +181,6 @@ func (m *Manager) forget(r *run) {
 	m.retried = without(m.retried, r)
 	m.ended = without(m.ended, r)
 	m.outputs.remove(r.output)
-	m.forgetResult(r)
 }
 
 // without removes p from list, which has it at most once. That is cheap for the oldest element and for recent ones, so

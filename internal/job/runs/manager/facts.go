@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
@@ -20,6 +21,8 @@ type answer struct {
 	end  runs.End // Its result or exit status, and its stack trace.
 	err  error    // That of the call. It may join the manager's own cancel with sent.
 	sent error    // What the actor has sent in place of a result, or the loss of its link.
+
+	lateResult value.JSON // What a Go handler has returned, if a stop has then replaced that with its own error.
 
 	hasResult    bool  // The actor has sent one. If err is set, too, the result is no JSON.
 	looksRefused bool  // Judged by err alone, nothing has run.
@@ -78,6 +81,7 @@ type facts struct {
 	mayRetry    bool // The dispatcher decides whether the end is final.
 	mayMove     bool // The dispatcher takes the run back after a mismatch, and nothing shows that it has worked.
 
+	repeatsLoss    bool // The dispatcher repeats the attempt if it is lost.
 	isLocalHandler bool // The work is a Go handler in the process of the manager.
 
 	stop       error // Why the manager has first asked the work to end, or nil.
@@ -92,7 +96,7 @@ func (m *Manager) outcomeOf(r *run, a answer) outcome {
 	f := facts{
 		answer: a, run: r.Run, node: m.node.ID(), timeout: r.timeLimit,
 		isQueued: r.assignment != nil, isForEntity: r.assignment.isForEntity(),
-		hadInput: r.hadInput.Load(), mayRetry: r.mayRetry(),
+		hadInput: r.hadInput.Load(), mayRetry: r.mayRetry(), repeatsLoss: r.repeatsLoss,
 		stop: context.Cause(r.ctx), isCanceled: r.isCanceled, isReplaced: r.isReplaced, canceledBy: r.canceledBy,
 	}
 	f.isNodeStop = m.stopCause != nil && errors.Is(f.stop, m.stopCause)

@@ -9,6 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	leases "github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
+	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
@@ -97,13 +99,17 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 		s.Finish(r.ctx) // It does not wait: the slot is revoked, its stream has ended, or the run is canceled.
 		return refused(err)
 	}
-	a := m.work(r, p, spec)
+	var late []byte
+	a := m.work(r, cluster.Internal(door.Key{}).OnLateResult(p, func(result []byte) { late = result }), spec)
 	f.stop()
 	if slow := a.abandoned(p.ID()); slow != nil {
 		a.isUnreturned = !m.awaitHandler(r, s, slow)
 	}
 	last := s.Finish(m.left)
 	a.Facts = last.Facts()
+	if a.IsDone && late != nil {
+		a.lateResult = lateJSON(late)
+	}
 	// A task that fails before it reports its start fails the request that waits for that. A queued run has none.
 	// The client must not take the error of the task for a refusal, though, or it would start the run elsewhere.
 	needsStart := r.inGo.IsTask && r.assignment == nil && !a.looksRefused
@@ -120,6 +126,15 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 		}
 	}
 	return a
+}
+
+// lateJSON converts the result of a Go endpoint, and returns nil if it has no JSON.
+func lateJSON(payload []byte) value.JSON {
+	converted, err := value.Defer(payload, func() bool { return false }).StoredJSON()
+	if err != nil {
+		return nil
+	}
+	return converted.OrNull()
 }
 
 // goAttempt returns what the handler learns about r.

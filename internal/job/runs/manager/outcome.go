@@ -56,6 +56,10 @@ type outcome struct {
 
 // decideOutcome returns how the attempt with these facts has ended, who has canceled it, and whether a retry may follow.
 func decideOutcome(f *facts) outcome {
+	if f.isDoneInTime() {
+		f.err, f.hasResult = nil, true
+		f.end.Result = f.lateResult
+	}
 	o := outcome{event: workEnded, cause: f.cause(), end: f.end}
 	o.end.Run = f.run
 	o.end.Run.Reason = "" // An overdue run has one.
@@ -71,7 +75,7 @@ func decideOutcome(f *facts) outcome {
 	if f.HasFailed || f.Stop == nil && !f.IsLate {
 		o.retryIn = f.RetryIn
 	}
-	if f.isLocalHandler && errors.Is(o.cause, errAbandoned) {
+	if f.isUnreturned || f.isLocalHandler && errors.Is(o.cause, errAbandoned) {
 		o.retryIn = exitPause
 	}
 	if f.asksToSnooze() {
@@ -85,8 +89,35 @@ func decideOutcome(f *facts) outcome {
 	} else {
 		o.describe(f)
 	}
+	if f.isCanceled && !o.isSnooze() {
+		o.nameCancel(f)
+	}
 	o.noRetry = o.noRetry || o.isDone || f.forbidsRetry(o.cause)
 	return o
+}
+
+// isDoneInTime reports whether a Go handler has returned its result just before a stop that nobody has asked for.
+func (f *facts) isDoneInTime() bool {
+	c, _ := fault.Cancellation(f.sent)
+	if c == nil || !f.IsDone || f.lateResult == nil {
+		return false
+	}
+	return !f.isCanceled && (f.isDrain(c) || job.IsInterruption(c, f.run.Actor))
+}
+
+// isInterrupted reports whether cause comes from a failure, a drain or a lost link around the attempt, other than the
+// drain of its own node.
+func (f *facts) isInterrupted(cause error) bool {
+	if c, _ := fault.Cancellation(cause); c != nil {
+		own, _ := errors.AsType[*cluster.Canceled](f.stop)
+		isManagers := c.Canceller.UUID == f.run.ID || own != nil && own.Wave == c.Wave
+		return !isManagers && !f.isDrain(c) && job.IsInterruption(c, f.run.Actor)
+	}
+	hasWish := f.NoRetry || f.RetryIn > 0 // The handler has decided what its error means.
+	if !f.HasFailed || hasWish || f.ownError() == nil {
+		return false
+	}
+	return f.IsInterrupted || job.IsInterruption(cause, f.run.Actor)
 }
 
 // isSnooze reports whether the run is to wait again, because its job has asked for that.
@@ -118,10 +149,10 @@ func (f *facts) cause() error {
 	return cmp.Or(f.firstStop(), f.err)
 }
 
-// isOwnCancel reports whether the handler has returned the cancel of a ctx that it has made itself, as errgroup does.
+// isOwnCancel reports whether the handler, or one that it has called, has returned the cancel of a ctx of its own.
 func (f *facts) isOwnCancel() bool {
 	c, _ := fault.Cancellation(f.sent)
-	return c != nil && c.Origin().Canceller.UUID == f.run.Actor.UUID
+	return c != nil && (c.Origin().Canceller.UUID == f.run.Actor.UUID || job.IsOwnCancel(c))
 }
 
 // stopAtActor returns the cancel that somebody has sent past the manager to a Go handler, which has then outlasted it, or nil.
@@ -218,6 +249,8 @@ func (o *outcome) describe(f *facts) {
 	case errors.As(o.cause, new(timeoutError)): // This comes before the cancel, because a timeout also cancels the work.
 		r.State, r.Reason = journal.RunDeadline, o.cause.Error()
 		o.addDetail(f)
+	case f.isInterrupted(o.cause):
+		o.describeInterruption(f, c)
 	case c != nil:
 		first := c.Origin() // Name who began the cancel, not who passed it on.
 		r.State, r.Reason = journal.RunCanceled, first.Reason()
@@ -235,7 +268,57 @@ func (o *outcome) describe(f *facts) {
 		r.State, r.Reason = journal.RunFailed, o.cause.Error()
 	}
 	r.Reason = job.CutMiddle(r.Reason, maxText)
-	queue.NameCancel(r, f.canceledBy)
+}
+
+// describeInterruption makes the run lost if the dispatcher then repeats it. Otherwise it is a failure, because its work is
+// known to be over, and because the options may still retry errors. c is nil unless the cause is a cancel.
+func (o *outcome) describeInterruption(f *facts, c *cluster.Canceled) {
+	r := &o.end.Run
+	r.State, r.Reason = journal.RunFailed, o.cause.Error()
+	if c != nil {
+		r.Reason = interruptionText(f, c)
+		o.wave, o.cancelSpan = c.Wave, c.Span
+		o.addDetail(f)
+	} else {
+		o.describeSource(f.ownError())
+	}
+	if f.repeatsLoss && !f.isCanceled {
+		r.State = journal.RunLost
+	}
+}
+
+// interruptionText says what has interrupted an attempt with c, without calling that a cancel.
+func interruptionText(f *facts, c *cluster.Canceled) string {
+	first := c.Origin()
+	what := "it"
+	if f.HasFailed {
+		what = "work that it has called"
+	}
+	if first.Cause == nil {
+		return fmt.Sprintf("%v has interrupted %s, by ending its actor", first.Canceller, what)
+	}
+	return fmt.Sprintf("%v has interrupted %s: %s", first.Canceller, what, first.Reason())
+}
+
+// nameCancel makes a canceled run name its canceller, also if something else has ended the attempt first.
+func (o *outcome) nameCancel(f *facts) {
+	by := f.canceledBy
+	if c, ok := errors.AsType[*cluster.Canceled](f.stop); ok && by == nil && !f.isNodeStop { // The node cancels an unattended run.
+		by = cancelOf(c)
+	}
+	if detail := queue.CrossCancel(&o.end.Run, by); detail != "" {
+		o.end.Run.Replaced = f.isReplaced
+		o.end.Source, o.end.ErrorType = "", ""
+		o.end.Stack = job.CutMiddle(strings.TrimSpace(detail+"\n"+o.end.Stack), maxStack)
+		if c, ok := errors.AsType[*cluster.Canceled](f.stop); ok {
+			o.wave, o.cancelSpan = c.Wave, c.Span
+		}
+	}
+}
+
+// cancelOf returns who has begun c, and why.
+func cancelOf(c *cluster.Canceled) *queue.Cancel {
+	return &queue.Cancel{By: c.Origin().Canceller, Reason: c.Origin().Reason(), Wave: c.Wave, Span: c.Span}
 }
 
 // describeDone makes the run a failure that says that its work was done.
@@ -284,6 +367,7 @@ func (f *facts) isDrain(c *cluster.Canceled) bool {
 		return true
 	}
 	// A program cancels in the name of its node, too. But its node ends an entity also when it has lost the name.
-	isHostsOwn := f.IsClosing || f.isForEntity && f.stop == nil
+	isEndOfEntity := f.isForEntity && f.stop == nil && c.Origin().Indirect
+	isHostsOwn := f.IsClosing || isEndOfEntity
 	return isHostsOwn && by.UUID == host.UUID && by.Name == host.Name // A cancel for a user has the name of that user.
 }

@@ -60,6 +60,7 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		byOmar   error = &cluster.Canceled{Canceller: named("omar")}
 		byNode   error = &cluster.Canceled{Canceller: node}
 		byHost   error = &cluster.Canceled{Canceller: host}
+		beside   error = &cluster.Canceled{Canceller: run.Actor, Cause: errors.New("a panic"), Wave: identity.New(), Indirect: true}
 		expiry   error = &cluster.Canceled{Canceller: identity.ActorID{Name: "run", UUID: run.ID}, Cause: context.DeadlineExceeded}
 		own      error = &cluster.RemoteError{Source: run.Actor, Message: "disk on fire"}
 		snooze   error = &cluster.RemoteError{Source: run.Actor, Type: attempt.SnoozedType}
@@ -106,14 +107,14 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 
 		"cancel by a node that stays":       {facts{answer: sent(byNode, attempt.Facts{}), stop: byNode}, "canceled node"},
 		"cancel at the actor, then a drain": {facts{answer: sent(own, attempt.Facts{Stop: byOmar}), stop: byNode, isNodeStop: true}, "canceled omar"},
-		"drain of a third node":             {facts{answer: sent(&cluster.Canceled{Canceller: named("third"), Cause: cluster.ErrMoved}, failed)}, "canceled third"},
+		"drain of a third node":             {facts{answer: sent(&cluster.Canceled{Canceller: named("third"), Cause: cluster.ErrMoved}, failed), repeatsLoss: true}, "lost"},
 		"user of a closing node":            {facts{answer: closedBy(identity.ActorID{Name: "omar", UUID: host.UUID})}, "canceled omar"},
 		"namesake of a closing node":        {facts{answer: closedBy(named("host"))}, "canceled host"},
 		"timeout and end of an entity":      {facts{answer: sent(byHost, attempt.Facts{}), isForEntity: true, stop: timeout}, "canceled host"},
 
 		"result before a cancel":   {facts{stop: byOmar, isCanceled: true}, "ok, final"},
 		"status before a drain":    {facts{answer: answer{end: runs.End{Exit: &job.Exit{Status: 1}}}, stop: byNode, isNodeStop: true}, "error"},
-		"error before a cancel":    {facts{answer: crossed(byOmar, own, failed), stop: byOmar, isCanceled: true}, "error, final"},
+		"error before a cancel":    {facts{answer: crossed(byOmar, own, failed), stop: byOmar, isCanceled: true}, "canceled omar, final"},
 		"error before the timeout": {facts{answer: crossed(timeout, own, failed), stop: timeout}, "error"},
 		"final error before a drain": {
 			facts{answer: crossed(byNode, own, attempt.Facts{HasFailed: true, NoRetry: true}), stop: byNode, isNodeStop: true}, "error, final",
@@ -130,7 +131,18 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		"stop, then the cancel of a step":       {facts{answer: sent(fmt.Errorf("step 2: %w", byOmar), attempt.Facts{Stop: byHost, IsClosing: true})}, "canceled host, drained"},
 		"cancel of the handler's own ctx":       {facts{answer: sent(&cluster.Canceled{Canceller: run.Actor}, failed)}, "error"},
 		"answer to a drain":                     {facts{answer: sent(&cluster.Canceled{Canceller: host, Cause: cluster.ErrMoved}, failed)}, "canceled host, drained"},
-		"end of an entity":                      {facts{answer: sent(byHost, attempt.Facts{}), isForEntity: true}, "canceled host, drained"},
+		"end of an entity":                      {facts{answer: sent(&cluster.Canceled{Canceller: host, Indirect: true}, attempt.Facts{}), isForEntity: true}, "canceled host, drained"},
+		"cancel by the entity's program":        {facts{answer: sent(byHost, attempt.Facts{}), isForEntity: true}, "canceled host"},
+
+		"failure of its actor":      {facts{answer: sent(own, attempt.Facts{Stop: beside}), repeatsLoss: true}, "lost"},
+		"the same without a repeat": {facts{answer: sent(own, attempt.Facts{Stop: beside})}, "error"},
+		"the same and a cancel":     {facts{answer: sent(own, attempt.Facts{Stop: beside}), repeatsLoss: true, stop: byOmar, isCanceled: true}, "canceled omar, final"},
+		"its caller has left":       {facts{answer: sent(beside, attempt.Facts{}), stop: beside, repeatsLoss: true}, "canceled shop"},
+		"lost callee of a worker":   {facts{answer: sent(own, attempt.Facts{HasFailed: true, IsInterrupted: true}), repeatsLoss: true}, "lost"},
+		"the same with a wish":      {facts{answer: sent(own, attempt.Facts{HasFailed: true, IsInterrupted: true, NoRetry: true}), repeatsLoss: true}, "error, final"},
+		"timeout, then a cancel":    {facts{answer: sent(own, attempt.Facts{}), stop: timeout, isCanceled: true, canceledBy: &queue.Cancel{By: named("omar")}}, "deadline omar, final"},
+		"result before a drain":     {facts{answer: answer{Facts: done, err: byNode, sent: byNode, lateResult: []byte("1")}, stop: byNode, isNodeStop: true}, "ok"},
+		"handler outlasts its node": {facts{answer: answer{err: errAbandoned}, stop: byNode, isNodeStop: true, isLocalHandler: true}, "lost, again in 20s"},
 
 		"late result":              {facts{answer: answer{Facts: attempt.Facts{IsLate: true}, hasResult: true}}, "deadline"},
 		"late final error":         {facts{answer: sent(own, attempt.Facts{IsLate: true, NoRetry: true})}, "deadline, final"},

@@ -88,8 +88,8 @@ type run struct {
 	beginTimer *time.Timer       // Reports the begin of a run from the queue.
 	timer      *time.Timer       // Forgets the run after its end.
 
-	large     *largeResult // Nil unless its result is for the queue.
-	largeArgs *job.Spec    // Nil unless the run has not been queued, and its record has no room for its arguments.
+	large     *queue.Content // Nil unless it has a large result, or large arguments, that the history lacks.
+	largeArgs *job.Spec      // Nil unless the run has not been queued, and its record has no room for its arguments.
 }
 
 // transition applies the event e to the state of r, and reports whether the state changed. In the state assigned, a run
