@@ -13,7 +13,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -233,8 +232,8 @@ func mayAwait(granted *grant.Grant, spec job.Spec) bool {
 }
 
 // checkFoundRun keeps a job from taking over a run that it has not started, but has found by its id or its unique text.
-// The job may read a unique run of the actor that it has asked for, which its grant then records. Other such runs are
-// refused. a is the answer to the start.
+// The job may read a unique run, which is of the function that it has asked for. Its grant then records that. A run with
+// its id is refused. a is the answer to the start.
 func checkFoundRun(ctx context.Context, in *runInput, a *answer) error {
 	granted, run := grant.Narrow(ctx), a.run
 	if granted == nil {
@@ -248,10 +247,6 @@ func checkFoundRun(ctx context.Context, in *runInput, a *answer) error {
 	}
 	if in.mode.Unique == "" || !a.isReplay {
 		return nil
-	}
-	if run.Actor.Name != actorname.Canonical(in.Name) {
-		return web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "an open run of another actor has this unique text, and a job cannot get that run").
-			WithHint("use a text that only runs of this actor have")
 	}
 	granted.AddShared(run.ID)
 	return nil

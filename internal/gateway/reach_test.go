@@ -34,12 +34,12 @@ func TestQ33_aJobOfTheOwnerSharesItsWorkOnlyAtTheActorsThatItCalls(t *testing.T)
 		{"X-Tandem-After: " + far},
 		{"X-Tandem-After: " + near + "," + far},
 		{"X-Tandem-After: " + batch},
-		{"X-Tandem-Unique: far"},
 		{inBatch, "X-Tandem-At-Once: 1"},
 		{inBatch, "X-Tandem-Repeats: " + far},
 	} {
 		b.expect(403, "may not call", echo, "1", append(headers, b.auth, queued)...)
 	}
+	b.expect(409, "an open run of another function", echo, "1", b.auth, "X-Tandem-Unique: far") // It learns neither the id nor the actor.
 	for _, request := range []string{"GET /v1/batches/" + batch, "DELETE /v1/batches/" + batch, "DELETE /v1/runs/" + batch, "DELETE /v1/runs/" + far + "?tree=true"} {
 		b.expect(403, "may not call", request, "", b.auth)
 	}

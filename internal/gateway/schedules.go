@@ -38,7 +38,7 @@ func (g *Gateway) registerSchedules(routes huma.API) {
 	huma.Register(routes, put, g.putSchedule)
 
 	change := func(action queue.ScheduleAction, method, path string, others tokens.Scope, summary, text string) {
-		op := operation(string(action)+"-schedule", method, pathSchedules+"/{name}"+path, summary, 400, 403, 404, 429, 501, 502, 503)
+		op := operation(string(action)+"-schedule", method, pathSchedules+"/{name}"+path, summary, 400, 403, 404, 409, 429, 501, 502, 503)
 		op.Description = text + " A token with the scope call may do this to the schedules of its owner. Others need the scope " + string(others) + "."
 		huma.Register(routes, op, func(ctx context.Context, in *changeScheduleInput) (*output[Schedule], error) {
 			return g.changeSchedule(ctx, in, action, others)

@@ -37,6 +37,7 @@ const (
 	CodeAvoided          Code = "avoided"    // Spec.Avoid names all actors that there are.
 	CodeCycle            Code = "cycle"      // See [lend.CycleError].
 	CodeIDRunning        Code = "id-running"
+	CodeUniqueHeld       Code = "unique-held" // An open run of another function has the unique text.
 )
 
 // These codes say how a job has ended otherwise.
@@ -51,6 +52,9 @@ const (
 	CodeBody       Code = "body"     // See [Incomplete].
 	CodeNoStream   Code = "no-stream"
 )
+
+// HintUniqueHeld is the hint for [CodeUniqueHeld] at all entrances.
+const HintUniqueHeld = "nothing was queued; put the name of the function, and the key of an entity, into the unique text, or wait for that run"
 
 // ErrDisconnected cancels the job of a client that has disconnected.
 var ErrDisconnected = errors.New("client disconnected")
@@ -137,6 +141,8 @@ func codeOfRefusal(err error) Code {
 		return CodeNoDispatcher
 	case queue.IsRefused(err, queue.NotAllowed):
 		return CodeNotAllowed
+	case queue.IsRefused(err, queue.UniqueHeld):
+		return CodeUniqueHeld
 	case errors.Is(err, cluster.ErrStarting):
 		return CodeStarting
 	case errors.Is(err, cluster.ErrBusy):

@@ -57,6 +57,7 @@ func (u *batchUser) checkRetries() {
 func (u *batchUser) checkUniqueAndAfter() {
 	first := u.start("--unique doc --delay 1h --priority 1", "true")
 	u.expect(0, "^"+first+"\nnothing was queued", "exec sh -d --unique doc", "--", "false")
+	u.expect(cli.Usage, first+" of another function, sh/run.*nothing was queued", "exec other -d --unique doc", "--", "true")
 
 	ctx, interrupt := context.WithCancel(u.Context())
 	defer interrupt()

@@ -80,6 +80,8 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 		if e.hasOptions() {
 			hint = "nothing was queued; check the flags of the run, and its argument"
 		}
+	case job.CodeUniqueHeld:
+		exit, hint = cli.Usage, job.HintUniqueHeld
 	case job.CodeTooLarge:
 		hint = "send less at once"
 	default:

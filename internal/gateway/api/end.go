@@ -47,6 +47,7 @@ var answers = map[job.Code]struct {
 	job.CodeAvoided:          {http.StatusUnprocessableEntity, 0, "X-Tandem-Avoid names all that there are"},
 	job.CodeCycle:            {http.StatusConflict, 0, ""},
 	job.CodeIDRunning:        {http.StatusConflict, 0, ""},
+	job.CodeUniqueHeld:       {http.StatusConflict, 0, job.HintUniqueHeld},
 	job.CodeFailed:           {http.StatusInternalServerError, 0, ""},
 	job.CodeBadRequest:       {http.StatusUnprocessableEntity, 0, ""},
 	job.CodeCanceled:         {http.StatusConflict, 0, ""},

@@ -116,7 +116,7 @@ func kindOf(p *web.Problem) (_ runapi.Kind, hint string) {
 		return runapi.Canceled, ""
 	case api.CodeKeyRunning, job.CodeIDRunning, job.CodeGone, job.CodeBody:
 		return runapi.Unreachable, ""
-	case api.CodeKeyReused, api.CodeIDReused, api.CodeKeyInDoubt:
+	case api.CodeKeyReused, api.CodeIDReused, api.CodeKeyInDoubt, job.CodeUniqueHeld:
 		return runapi.Misuse, p.Hint
 	case "no-operation":
 		return runapi.Misuse, "check that the URL is that of a server or a gateway"

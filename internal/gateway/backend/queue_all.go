@@ -31,11 +31,7 @@ func (t *try) queueAll(ctx context.Context) (a runapi.Answer, _ error) {
 	}
 	queued, err := t.local.QueueAll(ctx, all)
 	a.IsUnsure, a.Queued = queued.IsUnsure, make([]identity.UUID, 0, len(queued.Runs))
-	for i, run := range queued.Runs {
-		if run.ID != all[i].ID && !t.isFor(run.By, run.Actor.Name, run.Endpoint) { // See try.queue.
-			a.IsUnsure = true
-			break
-		}
+	for _, run := range queued.Runs {
 		a.Queued = append(a.Queued, run.ID)
 	}
 	return a, err

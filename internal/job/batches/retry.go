@@ -395,7 +395,7 @@ func (x *retrier) reportedRecord(ctx context.Context, ended identity.UUID) (reco
 // An idempotency key lets each run be retried only once: a later request gets the first retry, which has another id.
 //
 // It fails if the key of the run's entity cannot be recovered, if the work that the run waited for is no longer known,
-// or if the queue returns an unrelated open run with the same deduplication key (Unique).
+// or if an unrelated open run has the same deduplication key (Unique).
 func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journal.Run, spec job.Spec, err error) {
 	record, err := x.reportedRecord(ctx, ended)
 	if err != nil {
@@ -433,7 +433,8 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	if spec.AfterAny && queue.IsRefused(err, queue.Invalid) {
 		return journal.Run{}, spec, errAfter
 	}
-	if err == nil && spec.Unique != "" && run.Repeats != old.ID {
+	isShared := err == nil && spec.Unique != "" && run.Repeats != old.ID
+	if isShared || queue.IsRefused(err, queue.UniqueHeld) {
 		return journal.Run{}, spec, errUnique
 	}
 	return run, spec, err

@@ -87,6 +87,25 @@ func (e *RefusedError) Unwrap() error {
 	}
 }
 
+// typeUniqueHeld is the label by which a client knows the refusal [UniqueHeld] after a node has passed it on.
+const typeUniqueHeld = "unique_held"
+
+// ErrorType returns the label of the error for other nodes. Most refusals have none of their own.
+func (e *RefusedError) ErrorType() string {
+	if e.Refusal == UniqueHeld {
+		return typeUniqueHeld
+	}
+	return ""
+}
+
+// FromNode returns the refusal of the queue that a node has passed on as err, or else err.
+func FromNode(err error) error {
+	if remote, ok := errors.AsType[*fault.RemoteError](err); ok && remote.Type == typeUniqueHeld {
+		return &RefusedError{UniqueHeld, remote.Message}
+	}
+	return err
+}
+
 // IsRefused reports whether err is that refusal.
 func IsRefused(err error, as Refusal) bool {
 	refused, ok := errors.AsType[*RefusedError](err)

@@ -120,9 +120,9 @@ func (s Starter) askManager(ctx context.Context, manager *cluster.Portal, reques
 	isUndecoded := isRemote && remote.Source.Equal(manager.ID()) && job.IsBadArgument(err)
 	if isUndecoded && len(request.Spec.Aliases) > 0 {
 		request.Spec.Aliases = nil
-		return call(s.Node.As(ctx, me.Name, identity.New()), request)
+		err = call(s.Node.As(ctx, me.Name, identity.New()), request)
 	}
-	return err
+	return queue.FromNode(err)
 }
 
 // asRefusal converts an error with which manager itself refused a start, so that callers can tell that nothing began,

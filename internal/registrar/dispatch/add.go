@@ -41,10 +41,11 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	// A run that ends with its calling job remembers that job's batch, whose cancel covers it.
 	r.CallerBatch = s.trees.callerBatch(a)
 	// An owner can have only one open run with a given deduplication key, and one that follows it.
-	if e := s.holderOf(a); e != nil {
-		s.trees.share(r, e.ID())
-		s.trees.shareWithBatch(r, &e.Record.Run)
-		return queue.Answer{Run: publicRun(e)}
+	holder := s.holderOf(a)
+	if holder != nil && isSameFunction(&holder.Record.Run, r) {
+		s.trees.share(r, holder.ID())
+		s.trees.shareWithBatch(r, &holder.Record.Run)
+		return queue.Answer{Run: publicRun(holder)}
 	}
 	// Turn the run's delay and expiry into absolute times, and refuse a run that could never start.
 	if refused := s.alarms.setTimes(r, &a.Waiting); refused.Refusal != 0 {
@@ -66,6 +67,10 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	// Refuse a run that is malformed, that no actor would accept, or for which the queue has no room.
 	if refused := s.check(a, &pool, isDeclared); refused.Refusal != 0 {
 		return refused
+	}
+	// This refusal comes last, because a client that names no endpoint tries the next one only if the actor lacks this one.
+	if holder != nil {
+		return refuseHeldText(a, &holder.Record.Run)
 	}
 	// Record whether the endpoint is known to exist, which later tells a mistyped name from a pool that is merely down.
 	// Checked says that the client verified it, but is also set if no node answered. So it counts only for actors whose

@@ -73,7 +73,8 @@
 //	Q16 No run begins before it is due, and no first attempt after it has expired. The
 //	    time that it may wait counts from when it is due.
 //	Q17 An owner has at most one open run with a unique text, except by Q31. A second
-//	    start gets it, unless its cancel is stored.
+//	    start gets it, unless its cancel is stored. A start of another actor or endpoint
+//	    is refused instead.
 //	Q18 The cancel of a tree reaches all descendants, and the tree takes no new run. The
 //	    jobs that the cancel of a batch or an owner has met start no run either.
 //	Q19 A run that waits for a run, a batch or a tree begins after its success, and is
@@ -147,7 +148,7 @@
 //	S10 The cancel of an owner's work is confirmed only when all its pauses are stored.
 //	S11 If a schedule has a unique text, S3 takes any open run with that text for its last
 //	    one, despite S6, unless that is canceled. Only the runs that it has queued count
-//	    for S7.
+//	    for S7. While a run of another function has the text, the tick stays due.
 //
 // # Inside
 //

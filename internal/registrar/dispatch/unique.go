@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -71,7 +72,7 @@ func (s *queueState) freeUnique(run identity.UUID) {
 	}
 }
 
-// holderOf returns the open run that the start a gets by its unique text, or nil. Of two, that is the one that begins
+// holderOf returns the open run that holds the unique text of the start a, or nil. Of two, that is the one that begins
 // last. holderOf lets a follow the holder instead if that is canceled or overdue, or if a node has it and a is unique
 // only while it waits.
 //
@@ -96,6 +97,21 @@ func (s *queueState) holderOf(a *queue.Add) (last *store.Entry) {
 	}
 	a.Waiting.Follows = last.ID()
 	return nil
+}
+
+// isSameFunction reports whether one of the runs can stand for the other. The entities of two keys are two actors.
+func isSameFunction(a, b *journal.Run) bool {
+	return a.Actor.Name == b.Actor.Name && spread.Function(a.Endpoint) == spread.Function(b.Endpoint)
+}
+
+// refuseHeldText refuses the start a, because holder has its unique text and would not do its work (Q17).
+func refuseHeldText(a *queue.Add, holder *journal.Run) queue.Answer {
+	// A job may lack the right to see the other runs of its owner.
+	if a.Record.Run.Parent != (identity.UUID{}) || a.Waiting.Extras().Reach != "" {
+		return refusal(queue.UniqueHeld, "an open run of another function has the same unique text")
+	}
+	function := actorname.Shown(holder.Actor.Name) + "/" + spread.Function(holder.Endpoint)
+	return refusal(queue.UniqueHeld, "the open run %v of another function, %s, has the same unique text", holder.ID, function)
 }
 
 // isLastFollower reports whether e follows another run, and no run follows e.
