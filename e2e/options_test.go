@@ -174,9 +174,15 @@ var optionTable = [][]optionRow{{
 	},
 }, {
 	{
-		flag: "--at-least-once", python: "at_least_once=True", script: "atLeastOnce: true",
+		fields: "AtLeastOnce", header: "X-Tandem-At-Least-Once: true", flag: "--at-least-once", python: "at_least_once=True", script: "atLeastOnce: true",
 		inGo:     func(o *cluster.RunOptions, _ *optionCase) { o.AtLeastOnce = true },
-		schedule: "the five options", isRepeated: true, isIn: func(s *storedRun) bool { return s.hasPreset(runopt.Options{}) },
+		schedule: `"at_least_once": true`, isRepeated: true, isIn: func(s *storedRun) bool { return s.hasOnly(runopt.Options{AtLeastOnce: new(true)}) },
+	},
+}, {
+	{
+		fields: "AtMostOnce", header: "X-Tandem-At-Most-Once: true", flag: "--at-most-once", python: "at_most_once=True", script: "atMostOnce: true",
+		inGo:     func(o *cluster.RunOptions, _ *optionCase) { o.AtMostOnce = true },
+		schedule: `"at_most_once": true`, isRepeated: true, isIn: func(s *storedRun) bool { return s.hasOnly(runopt.Options{AtMostOnce: true}) },
 	},
 }, {
 	// Single options override the preset, wherever they stand.
@@ -187,22 +193,20 @@ var optionTable = [][]optionRow{{
 		inGo: func(o *cluster.RunOptions, _ *optionCase) {
 			*o = cluster.RunOptions{Retries: -1, LostAfter: -1, AtLeastOnce: true, RetryOn: "timeout", DeployWait: -1}
 		},
-		schedule: "the five options", isRepeated: true, isIn: func(s *storedRun) bool {
-			return s.hasPreset(runopt.Options{Retries: new(0), LostAfter: runopt.NeverLost, RetryOn: runopt.OnTimeout, DeployWait: -1})
+		schedule:   `"retries": 0, "lost_after": "never", "at_least_once": true, "retry_on": "timeout", "deploy_wait": "0s"`,
+		isRepeated: true, isIn: func(s *storedRun) bool {
+			return s.hasOnly(runopt.Options{AtLeastOnce: new(true), Retries: new(0), LostAfter: runopt.NeverLost, RetryOn: runopt.OnTimeout, DeployWait: -1})
 		},
 	},
 }, {
 	{
-		flag: "--at-least-once=false", python: "at_least_once=False", script: "atLeastOnce: false",
-		schedule: "the two options", isRepeated: true, isIn: func(s *storedRun) bool {
-			return reflect.DeepEqual(s.kept.Retries, new(0)) && reflect.DeepEqual(s.kept.RequeueOnDrain, new(false))
-		},
+		fields: "AtLeastOnce", header: "X-Tandem-At-Least-Once: false", flag: "--at-least-once=false", python: "at_least_once=False", script: "atLeastOnce: false",
+		schedule: `"at_least_once": false`, isRepeated: true, isIn: func(s *storedRun) bool { return s.hasOnly(runopt.Options{AtLeastOnce: new(false)}) },
 	},
 }}
 
-// hasPreset reports whether s has the options given, and otherwise those of the preset.
-func (s *storedRun) hasPreset(given runopt.Options) bool {
-	given.SetAtLeastOnce("")
+// hasOnly reports whether s has the options given, and no entrance has added others.
+func (s *storedRun) hasOnly(given runopt.Options) bool {
 	given.Timeout = s.kept.Timeout
 	return reflect.DeepEqual(s.kept, given)
 }
@@ -402,7 +406,9 @@ func optionsByTool(c *optionCase) string {
 func optionsByHTTP(c *optionCase) string {
 	path, headers := "/v1/actors/failing/run", c.spelled(func(r optionRow) string { return r.header })
 	isQuery := func(text string) bool { return strings.HasPrefix(text, "?") }
-	path += headers[slices.IndexFunc(headers, isQuery)]
+	if i := slices.IndexFunc(headers, isQuery); i >= 0 {
+		path += headers[i]
+	}
 	return c.post(path, slices.DeleteFunc(headers, isQuery)...).ID.String()
 }
 

@@ -1149,35 +1149,32 @@ const defaultsMark = Symbol.for("tandem.defaults");
 const scheduleMark = Symbol.for("tandem.schedule");
 
 /**
- * Sets options for the queued runs of an endpoint: `serve({ ocr: defaults({ atLeastOnce: true, timeout: "10m" }, ocr) })`.
- * atLeastOnce says that the job is safe to repeat. It stands for 25 retries after an error, a drain or a loss, for
- * requeueOnDrain, for a deployWait of an hour, and for a lease of 45 seconds. The other options and lostAfter override it.
+ * Sets options for the queued runs of an endpoint: `serve({ ocr: defaults({ retries: 3, timeout: "10m" }, ocr) })`.
+ * A queued run starts again if a drain or a crash interrupts it. atMostOnce forbids that, and so do `retries: 0` and
+ * `atLeastOnce: false`. atLeastOnce adds 25 retries after errors, and a lease of 45 seconds. The other options and
+ * lostAfter override it.
  * Times are milliseconds, or texts like "5s". A run can override each option but prefetch, which says whether the node
  * may take short runs before workers are free.
- * @param {{atLeastOnce?: boolean, retries?: number, retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[],
+ * @param {{atMostOnce?: boolean, atLeastOnce?: boolean, retries?: number,
+ *   retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[],
  *   retryDelay?: number | string, deployWait?: number | string, timeout?: number | string, requeueOnDrain?: boolean,
  *   prefetch?: boolean}} options
  * @template {(arg: any, job: Job) => any} E
  * @param {E} endpoint
  * @returns {Marked<E>}
  */
-function defaults({ atLeastOnce = false, retries, retryOn, retryDelay, deployWait, timeout, requeueOnDrain, prefetch, ...rest }, endpoint) {
+function defaults({ atMostOnce, atLeastOnce, retries, retryOn, retryDelay, deployWait, timeout, requeueOnDrain, prefetch, ...rest }, endpoint) {
   if (Object.keys(rest).length > 0 || !Number.isSafeInteger(retries ?? 0) || retryOn?.length === 0 || typeof endpoint !== "function") {
     throw new TypeError('defaults takes options like { retries: 3, retryOn: ["error"], retryDelay: "5s", timeout: "10m" }, '
       + "and then the function of an endpoint");
   }
-  if (typeof atLeastOnce !== "boolean") throw new TypeError("atLeastOnce is true or false");
-  const time = (/** @type {number | string | undefined} */ t) => (typeof t === "number" ? `${t}ms` : t);
-  if (atLeastOnce) { // internal/runproto/runopt/preset.go has the reasons for these values.
-    retries ??= 25;
-    retryOn ??= ["error", "drained", "lost"];
-    requeueOnDrain ??= true;
-    deployWait ??= "1h";
-    endpoint = /** @type {E} */ (marked(endpoint, leaseMark, Reflect.get(endpoint, leaseMark) ?? "45s"));
+  for (const [name, flag] of Object.entries({ atMostOnce, atLeastOnce, requeueOnDrain })) {
+    if (typeof (flag ?? false) !== "boolean") throw new TypeError(`${name} is true or false`);
   }
+  const time = (/** @type {number | string | undefined} */ t) => (typeof t === "number" ? `${t}ms` : t);
   return marked(endpoint, defaultsMark, {
     retries, retry_on: retryOn?.toString(), retry_delay: time(retryDelay), deploy_wait: time(deployWait), timeout: time(timeout),
-    requeue_on_drain: requeueOnDrain || undefined, prefetch,
+    at_most_once: atMostOnce, at_least_once: atLeastOnce, requeue_on_drain: requeueOnDrain, prefetch,
   });
 }
 

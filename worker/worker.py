@@ -3421,7 +3421,8 @@ def lost_after(lease: str) -> Callable[[Handler], Handler]:
 
 def defaults(
     *,
-    at_least_once: bool = False,
+    at_most_once: bool | None = None,
+    at_least_once: bool | None = None,
     retries: int | None = None,
     retry_on: str | None = None,
     retry_delay: str | None = None,
@@ -3430,40 +3431,21 @@ def defaults(
     deploy_wait: str | None = None,
     timeout: str | None = None,
 ) -> Callable[[Handler], Handler]:
-    """Sets options for the queued runs of a handler: `@worker.defaults(at_least_once=True, timeout="10m")`.
+    """Sets options for the queued runs of a handler: `@worker.defaults(retries=3, timeout="10m")`.
 
-    at_least_once says that the job is safe to repeat. It stands for 25 retries after an error, a drain or a loss, for
-    requeue_on_drain, for a deploy_wait of an hour, and for a lease of 45 seconds. Other options override it.
-    The texts are as for the flags with these names. A run can override each option but prefetch, which says whether
-    the node may take short runs before workers are free.
+    A queued run starts again if a drain or a crash interrupts it. at_most_once forbids that, and so do retries=0 and
+    at_least_once=False. at_least_once adds 25 retries after errors, and a lease of 45 seconds. Other options
+    override it. The texts are as for the flags with these names. A run can override each option but prefetch, which
+    says whether the node may take short runs before workers are free.
     """
-    if not isinstance(at_least_once, bool):
-        raise TypeError(f"at_least_once is True or False, unlike {at_least_once!r}")
-    if requeue_on_drain is None:
-        requeue_on_drain = at_least_once
-    if at_least_once:  # internal/runproto/runopt/preset.go has the reasons for these values.
-        retries = 25 if retries is None else retries
-        retry_on, deploy_wait = retry_on or "error,drained,lost", deploy_wait or "1h"
     if retries is not None and type(retries) is not int:
         raise TypeError(f"retries is a whole number, unlike {retries!r}")
     texts = _given_texts(retry_on=retry_on, retry_delay=retry_delay, deploy_wait=deploy_wait, timeout=timeout)
-    if not isinstance(requeue_on_drain, bool):
-        raise TypeError(f"requeue_on_drain is True or False, unlike {requeue_on_drain!r}")
-    if requeue_on_drain:
-        texts["requeue_on_drain"] = True
-    if prefetch is not None:
-        if not isinstance(prefetch, bool):
-            raise TypeError(f"prefetch is True or False, unlike {prefetch!r}")
-        texts["prefetch"] = prefetch
-    mark = _marker("_tandem_defaults", texts if retries is None else {"retries": retries, **texts})
-    if not at_least_once:
-        return mark
-
-    def mark_with_lease(handler: Handler) -> Handler:
-        setattr(handler, "_tandem_lost_after", getattr(handler, "_tandem_lost_after", None) or "45s")
-        return mark(handler)
-
-    return mark_with_lease
+    flags = _given_flags(
+        at_most_once=at_most_once, at_least_once=at_least_once, requeue_on_drain=requeue_on_drain, prefetch=prefetch
+    )
+    given = {**flags, **texts}
+    return _marker("_tandem_defaults", given if retries is None else {"retries": retries, **given})
 
 
 def schedule(
@@ -3491,6 +3473,14 @@ def _given_texts(**options: object) -> dict[str, object]:
     return {name: value for name, value in options.items() if value is not None}
 
 
+def _given_flags(**options: object) -> dict[str, object]:
+    """Is like _given_texts, for True and False."""
+    for name, value in options.items():
+        if value is not None and not isinstance(value, bool):
+            raise TypeError(f"{name} is True or False, unlike {value!r}")
+    return {name: value for name, value in options.items() if value is not None}
+
+
 def _marker(name: str, value: object) -> Callable[[Handler], Handler]:
     def mark(handler: Handler) -> Handler:
         setattr(handler, name, value)
@@ -3505,8 +3495,7 @@ def _declarations() -> dict[str, Any]:
     def marks(mark: str, kind: type) -> dict[str, Any]:
         return {name: v for name, h in _worker.handlers.items() if isinstance(v := getattr(h, mark, None), kind)}
 
-    marked = marks("_tandem_defaults", dict)
-    options = {name: given for name, given in marked.items() if any(given.values()) or "prefetch" in given}
+    options = {name: given for name, given in marks("_tandem_defaults", dict).items() if given}
     schedules = [{"endpoint": name, **given} for name, given in marks("_tandem_schedule", dict).items() if given]
     if (options or schedules) and not _worker.can_report:
         sys.exit(
@@ -3514,7 +3503,7 @@ def _declarations() -> dict[str, Any]:
             "functions: upgrade the node"
         )
     can_requeue = "requeue" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
-    if not can_requeue and any("requeue_on_drain" in given for given in options.values()):
+    if not can_requeue and any(given.get("requeue_on_drain") for given in options.values()):
         sys.exit("the node is of an earlier release, which would ignore requeue_on_drain: upgrade the node")
     if not can_requeue and any(given.get("unique") or given.get("expires") for given in schedules):
         sys.exit("the node is of an earlier release, which would ignore unique and expires: upgrade the node")

@@ -86,7 +86,7 @@ def test_only_a_queued_run_snoozes(local):
         doze.options(unique="doze", unique_while="ever").queue(0)
 
 
-@pytest.mark.parametrize(("given", "want"), [(None, True), (False, None)])
+@pytest.mark.parametrize(("given", "want"), [(None, True), (False, False)])
 def test_an_app_has_a_default_for_drains(given, want):
     @tandem.App("drained", requeue_on_drain=True).function(requeue_on_drain=given)
     def work() -> None: ...
@@ -100,7 +100,7 @@ def test_prefetch_is_declared_and_not_sent_with_runs(prefetch):
     def work() -> None: ...
 
     assert work.options()._endpoint.defaults["prefetch"] is prefetch
-    assert "prefetch" not in work.options()._options.background
+    assert "prefetch" not in work.options()._caller(True).options.background
 
 
 def test_prefetch_of_an_app_is_a_flag_of_its_pool():
@@ -220,6 +220,14 @@ def test_a_function_is_scheduled_with_typed_arguments(local, tmp_path):
     assert run.result() == f"remind {run.status().tick} b b''"
     with pytest.raises(TypeError, match="option delay"):
         remind.options(delay=1).schedule("ann", "@daily", tmp_path)
+
+
+def test_the_unique_text_of_another_function_is_refused(local, tmp_path):
+    holder = remind.options(unique="held", delay="1h").queue(tmp_path)
+    with pytest.raises(tandem.BadRequest, match=holder.id) as refused:
+        doze.options(unique="held").queue(0)
+    assert (refused.value.code, refused.value.begun) == ("unique-held", False)
+    holder.cancel()
 
 
 def test_a_schedule_shares_a_unique_run(local, tmp_path):

@@ -70,10 +70,22 @@ def test_the_back_end_has_a_default_for_drains(site, monkeypatch):
 def test_the_back_end_has_a_default_for_the_preset(site, monkeypatch):
     monkeypatch.setitem(site.echo.get_backend().options, "at_least_once", True)
     with tandem.testing.Recorder() as recorded:
-        for given in {}, {"retries": 2}, {"at_least_once": False}:
+        for given in {}, {"retries": 2}, {"at_least_once": False}, {"at_most_once": True}:
             tandem.django.options(site.echo, **given).enqueue()
-    got = [(run.options["retries"], run.options["requeue_on_drain"]) for run in recorded.queued]
-    assert got == [(25, True), (2, True), (0, False)]
+    got = [tuple(map(run.options.get, ("at_least_once", "at_most_once", "retries"))) for run in recorded.queued]
+    assert got == [(True, None, None), (True, None, 2), (False, None, None), (None, True, None)]
+
+
+@pytest.mark.parametrize(("word", "value"), [("at_most_once", True), ("at_least_once", False)])
+def test_the_back_end_can_forbid_repeats(site, monkeypatch, word, value):
+    monkeypatch.setitem(site.echo.get_backend().options, word, value)
+    retried = tandem.django.options(tandem.django.options(site.echo, at_most_once=True), at_least_once=True)
+    with tandem.testing.Recorder() as recorded:
+        site.echo.enqueue()
+        retried.enqueue()
+    plain, overridden = (run.options for run in recorded.queued)
+    assert plain[word] is value
+    assert (overridden["at_least_once"], overridden.get("at_most_once")) == (True, None)
 
 
 def test_a_task_can_be_stopped_before_and_after_it_begins(site, tmp_path):

@@ -10,7 +10,7 @@ import {
   type Attempts, complete, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
   type SpawnOptions,
 } from "./programs.js";
-import { idOf, type QueueOptions, type RunID, withPreset, withQueueOptions } from "./queue.js";
+import { idOf, type QueueOptions, type RunID, withQueueOptions } from "./queue.js";
 import { renewalOf, repeating } from "./repeat.js";
 import { type ClientOptions, Route } from "./route.js";
 import * as runs from "./runs.js";
@@ -29,7 +29,7 @@ import { actorRequest, type InstanceOptions, type LogOptions, openWork, type Tar
 export interface CallOptions extends WorkOptions, InstanceOptions, LogOptions, QueueOptions {
   /** A repeated call with this key gets the first answer, if it reaches the same gateway. */
   key?: string;
-  /** With `atLeastOnce`: the lease of the queued call, as for a run. */
+  /** With an option of the queue: the lease of the queued call, as for a run. */
   lostAfter?: number | "never";
 }
 
@@ -338,10 +338,9 @@ async function call<Result>(
   const { unique } = options as runs.StartOptions;
   if (unique !== undefined) throw new TypeError("unique is for a run, which others may share; use start and wait");
   const plain = actorRequest(target, arg);
-  const queued = withPreset(plain.path[1], options);
-  const request = withQueueOptions(plain, { ...queued, id: undefined, atOnce: undefined });
+  const request = withQueueOptions(plain, { ...options, id: undefined, atOnce: undefined });
   const isQueued = request.query?.ordered ?? request.query?.background;
-  request.query = { ...request.query, call: isQueued, lost_after: options.atLeastOnce ? runs.leaseOf(queued) : undefined };
+  request.query = { ...request.query, call: isQueued, lost_after: isQueued && runs.leaseOf(options) };
   request.headers = { ...request.headers, "Idempotency-Key": key, "X-Tandem-No-Input": isQueued ? "true" : undefined };
   const job = await openWork<unknown, Result>(gateway, request, parent, { signal, timeout, instance, onInstance, onLog });
   if (!job.isStream || isQueued) return job.result();

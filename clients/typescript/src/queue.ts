@@ -8,21 +8,33 @@ export type RunID = string | { id: string };
 
 export interface AttemptOptions {
   /**
-   * Whether the job is safe to repeat. With true, the run is retried after an error, after a drain, and about a minute
-   * after a crash, and it waits for a deploy. That stands for 25 `retries` on `error`, `drained` and `lost`, for
-   * `requeueOnDrain`, for a `lostAfter` of 45 seconds, and for a `deployWait` of an hour. Each of these overrides its
-   * value. False stands for no retries and no `requeueOnDrain`.
+   * A queued run starts again if a drain or a crash interrupts it. True forbids that, and false is like no option. A call
+   * is repeated only with `retries` or `atLeastOnce`.
+   */
+  atMostOnce?: boolean;
+  /**
+   * With true, the run is also retried after an error, and starts again about a minute after a crash. That stands for 25
+   * `retries` and a `lostAfter` of 45 seconds, each of which you can also give yourself. False means `atMostOnce`.
    */
   atLeastOnce?: boolean;
-  /** How often a failed run is repeated. The default is that of the function, or else 0. */
+  /**
+   * How often the run is tried again after an error or a crash. 0 means `atMostOnce`. The default is that of the function,
+   * or else none after an error, and 3 after crashes.
+   */
   retries?: number;
-  /** Which ends are retried. By default `error` and `drained`. */
+  /** Which ends are retried. By default `error`, `drained` and `lost`. */
   retryOn?: readonly ("error" | "timeout" | "drained" | "lost")[];
   /** The first pause before a retry in milliseconds, by default 1000. It doubles each time. */
   retryDelay?: number;
-  /** Queues the run again if the stop of its machine cancels it. That neither needs nor uses up a retry. */
+  /**
+   * Whether the run waits again if the stop of its machine cancels it. That neither needs nor uses up a retry. By default
+   * it does, unless it is a call, or `retryOn` lacks `drained`.
+   */
   requeueOnDrain?: boolean;
-  /** How many milliseconds the run waits for a deploy, if no machine has its function or takes its argument. */
+  /**
+   * How many milliseconds the run waits for a deploy, if no machine has its function or takes its argument. The default is
+   * an hour, except for a call.
+   */
   deployWait?: number;
 }
 
@@ -52,7 +64,10 @@ export interface QueueOptions extends AttemptOptions {
 export interface QueuedRunOptions extends QueueOptions {
   /** How many runs of the batch may work at once. */
   atOnce?: number;
-  /** While a run of yours with this text is open, a start returns that run, unless it is canceled. */
+  /**
+   * While a run of yours with this text is open, a start returns that run, unless it is canceled. If that run is of another
+   * function or key, the start throws BadRequest with the code `unique-held`.
+   */
   unique?: string;
   /** With `waiting`, a start does not return a unique run that works. It queues one more, which follows that run. */
   uniqueWhile?: "open" | "waiting";
@@ -60,19 +75,11 @@ export interface QueuedRunOptions extends QueueOptions {
   id?: string;
 }
 
-/** internal/runproto/runopt/preset.go has the reasons for these values. */
-const atLeastOnce = {
-  retries: 25, retryOn: ["error", "drained", "lost"], requeueOnDrain: true, lostAfter: 45_000, deployWait: 3_600_000,
-} as const;
-
-/** Returns the options of a run of actor, with what `atLeastOnce` stands for. Those that are given stay. */
-export function withPreset<Options extends AttemptOptions>(actor: string | undefined, options: Options): Options {
-  if (options.atLeastOnce === undefined) return options;
-  if (typeof options.atLeastOnce !== "boolean") throw new TypeError("atLeastOnce is true or false");
-  const preset: AttemptOptions = options.atLeastOnce ? { ...atLeastOnce } : { retries: 0, requeueOnDrain: false };
-  if (actor?.startsWith("entity:")) delete preset.deployWait; // The queue refuses it for an entity.
-  const given = Object.entries(options).filter(([, value]) => value !== undefined);
-  return { ...preset, ...Object.fromEntries(given) } as Options;
+/** Throws for a word that is no boolean, because a text like "no" would count as true. */
+export function checkWords({ atMostOnce, atLeastOnce }: AttemptOptions): void {
+  for (const [name, word] of Object.entries({ atMostOnce, atLeastOnce })) {
+    if (word !== undefined && typeof word !== "boolean") throw new TypeError(`${name} is true or false`);
+  }
 }
 
 export function idOf(run: RunID): string {
@@ -109,8 +116,11 @@ function orderHeaders({ priority = 0, group, replace, atOnce = 0 }: QueuedRunOpt
 function backgroundHeaders(options: QueuedRunOptions): Record<string, string> {
   const { retries, retryOn, retryDelay, delay, at, expires = Infinity, unique, id, after, afterTree, afterAny } = options;
   if (retries !== undefined && !Number.isInteger(retries)) throw new TypeError("retries is a whole number");
+  checkWords(options);
   const expiry = (): string => (typeof expires === "number" ? finiteDuration(expires, "expires") : moment(expires, "expires"));
   return {
+    ...(options.atMostOnce && { "X-Tandem-At-Most-Once": "true" }),
+    ...(options.atLeastOnce !== undefined && { "X-Tandem-At-Least-Once": String(options.atLeastOnce) }),
     ...(retries !== undefined && { "X-Tandem-Retries": String(retries) }),
     ...(retryOn !== undefined && { "X-Tandem-Retry-On": retryOnText(retryOn) }),
     ...(retryDelay !== undefined && { "X-Tandem-Retry-Delay": finiteDuration(retryDelay, "retryDelay") }),

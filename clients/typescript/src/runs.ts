@@ -9,7 +9,7 @@ import { ignoreUncaughtCancels, visitorLeft } from "./middleware.js";
 import { pageLeft, pageShown } from "./page.js";
 import { offline } from "./offline.js";
 import { type Parent, parentHeader } from "./parent.js";
-import { type QueuedRunOptions, withPreset, withQueueOptions } from "./queue.js";
+import { type QueuedRunOptions, withQueueOptions } from "./queue.js";
 import { sendStart } from "./start.js";
 import { duration, onAbort, sleep, within } from "./waiting.js";
 import { type CancelAnswer, jsonRequest, type LogOptions, sendCancel } from "./work.js";
@@ -173,8 +173,8 @@ export interface StartOptions extends QueuedRunOptions {
   unattended?: number;
   /**
    * The run is killed and counts as lost when its machine has been cut off for so many milliseconds. The default is that
-   * of its function or machine, or else 15 minutes if the run is in a group, retried when lost, or queued for an
-   * entity.
+   * of its function or machine, or else 15 minutes if the run may start again after a crash, is in a group, or is
+   * queued for an entity.
    */
   lostAfter?: number | "never";
   /** After how many milliseconds the run is canceled. By default 24 hours. Without queue, it also limits the start. */
@@ -238,9 +238,8 @@ async function enqueue(gateway: Gateway, request: Request, options: StartOptions
   throw new TandemError({ code: "old-gateway", detail: `run ${run.id} was canceled, because ${detail}`, hint });
 }
 
-export async function start(gateway: Gateway, plain: Request, parent: Parent, given: StartOptions): Promise<Run> {
+export async function start(gateway: Gateway, plain: Request, parent: Parent, options: StartOptions): Promise<Run> {
   if (bytesOf(plain.body)) plain = jsonRequest([...plain.path], plain.body); // A run keeps bytes as base64 text.
-  const options = withPreset(plain.path[1], given);
   const { label, batch, key, unattended, timeout, signal, priority, group, atOnce } = options;
   const request = withQueueOptions(plain, options);
   const queue = options.queue || [priority, group, atOnce, request.query?.background].some((option) => option !== undefined);
@@ -262,7 +261,7 @@ export async function start(gateway: Gateway, plain: Request, parent: Parent, gi
   const recorder = offline.recorder?.();
   if (recorder) {
     signal?.throwIfAborted();
-    return await recorder({ ...request, body: plain.body }, given) as Run;
+    return await recorder({ ...request, body: plain.body }, options) as Run;
   }
   if (queue) return enqueue(gateway, { ...request, query, headers, signal, deadline: gateway.queueDeadline() }, options);
   const countsFrom = performance.now(); // Each attempt has the whole timeout, because the run needs that.

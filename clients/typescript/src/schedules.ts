@@ -4,7 +4,7 @@ import { BadRequest, NotFound } from "./errors.js";
 import type { Gateway, Request } from "./gateway.js";
 import { stringify } from "./json.js";
 import { offline } from "./offline.js";
-import { type AttemptOptions, retryOnText, withPreset } from "./queue.js";
+import { type AttemptOptions, checkWords, retryOnText } from "./queue.js";
 import { leaseOf, type RunState, type StartOptions } from "./runs.js";
 import { duration } from "./waiting.js";
 import { namesOf, type Target } from "./work.js";
@@ -96,12 +96,14 @@ export async function list(gateway: Gateway, { by, name, signal }: ScheduleOptio
   return all.filter((schedule) => name === undefined || schedule.name === name);
 }
 
-export function add(gateway: Gateway, name: string, target: Target, given: AddScheduleOptions): Promise<Schedule> {
+export function add(gateway: Gateway, name: string, target: Target, options: AddScheduleOptions): Promise<Schedule> {
   const [actor, endpoint] = namesOf(target);
-  const options = withPreset(actor, given);
+  checkWords(options);
   const { cron, timezone, overlap, arg, args, env, retries, retryOn, priority, label, signal } = options;
   const body = stringify({
     cron, timezone, overlap, actor, endpoint, arg, args, env, retries, priority, label,
+    at_most_once: options.atMostOnce,
+    at_least_once: options.atLeastOnce,
     retry_on: retryOn && retryOnText(retryOn),
     retry_delay: duration(options.retryDelay, "retryDelay"),
     requeue_on_drain: options.requeueOnDrain,
@@ -112,7 +114,7 @@ export function add(gateway: Gateway, name: string, target: Target, given: AddSc
     expires: duration(options.expires, "expires"),
   }, "options");
   const recorder = offline.recorder?.();
-  if (recorder) return recorder({ path: pathOf(name), body }, given) as Promise<Schedule>;
+  if (recorder) return recorder({ path: pathOf(name), body }, options) as Promise<Schedule>;
   const headers = { "Content-Type": "application/json" };
   return send(gateway, { method: "PUT", path: pathOf(name), headers, body, signal, deadline: gateway.queueDeadline() });
 }

@@ -16,7 +16,8 @@ test("each option implies the queue, and is not dropped for an earlier gateway",
     [{ expires: 5 }, "expires", "5ms"], [{ expires: date }, "expires", date.toISOString()], [{ unique: "é" }, "unique", "%C3%A9"],
     [{ id: "x" }, "run", "x"], [{ after: { id: "x" } }, "after", "x"], [{ afterTree: "x" }, "after-tree", "x"],
     [{ unique: "x", uniqueWhile: "waiting" }, "unique-while", "waiting"], [{ requeueOnDrain: false }, "requeue-on-drain", "false"],
-    [{ afterAny: true }, "after-any", "true"],
+    [{ afterAny: true }, "after-any", "true"], [{ atMostOnce: true }, "at-most-once", "true"],
+    [{ atLeastOnce: true }, "at-least-once", "true"], [{ atLeastOnce: false }, "at-least-once", "false"],
   ]) {
     const { client, requests } = await serving(t, [unknown("run", "background")]);
     await assert.rejects(client.start("a/b", null, options), { code: "old-gateway" });
@@ -26,13 +27,22 @@ test("each option implies the queue, and is not dropped for an earlier gateway",
   }
 });
 
-test("atLeastOnce gives a call its lease, and leaves out the wait that an entity cannot have", async (t) => {
-  const { client, requests } = await serving(t, [unknown("background"), answer()]);
+test("the words about repeats are sent as they are, and only a call says that it is one", async (t) => {
+  const { client, requests } = await serving(t, [unknown("background"), unknown("background"), answer(), answer()]);
   await assert.rejects(client.call("a/b", null, { atLeastOnce: true, retries: undefined }), { code: "old-gateway" });
-  await client.start("entity:cart:7/b", null, { atLeastOnce: true });
-  const sent = requests.map(({ url, headers }) => [/lost_after=/.test(url), headers["x-tandem-retries"], "x-tandem-deploy-wait" in headers]);
-  assert.deepEqual(sent, [[true, "25", true], [true, "25", false]]);
-  await assert.rejects(client.start("a/b", null, { atLeastOnce: "yes" }), TypeError);
+  await assert.rejects(client.call("a/b", null, { retries: 1, lostAfter: "never" }), { code: "old-gateway" });
+  await client.start("a/b", null, { atMostOnce: true });
+  await client.start("a/b", null, { queue: true, atMostOnce: false });
+  const sent = requests.map(({ url, headers }) => [
+    /call=true/.test(url), /lost_after=/.test(url), Object.keys(headers).filter((name) => /-once|retr|requeue|deploy/.test(name)).join(),
+  ]);
+  assert.deepEqual(sent, [
+    [true, false, "x-tandem-at-least-once"], [true, true, "x-tandem-retries"], [false, false, "x-tandem-at-most-once"], [false, false, ""],
+  ]);
+  for (const word of ["atLeastOnce", "atMostOnce"]) {
+    await assert.rejects(client.start("a/b", null, { [word]: "yes" }), TypeError);
+    await assert.rejects(client.addSchedule("n", "a/b", { cron: "@daily", [word]: "yes" }), TypeError);
+  }
   await assert.rejects(client.stream("a/b", null, { atLeastOnce: true }), TypeError);
   assert.throws(() => client.map("a/b", [1], { atLeastOnce: true }), TypeError);
 });

@@ -5,8 +5,7 @@ from pathlib import Path
 TASKS = {
     "default": {
         "BACKEND": "tandem.django.Backend",
-        # During a deploy, a new task or parameter waits for a machine that has the new code.
-        "OPTIONS": {"app": "library.work.app", "deploy_wait": "10m"},
+        "OPTIONS": {"app": "library.work.app"},
     }
 }
 

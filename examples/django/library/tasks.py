@@ -18,7 +18,7 @@ from .work import app
 
 LINES_PER_PAGE = 20
 
-retried = options(at_least_once=True, retries=3)
+retried = options(retries=3)
 
 
 @retried
@@ -93,7 +93,7 @@ def send_digest(reader_id: int) -> None:
     Digest.objects.get_or_create(reader_id=reader_id, time=tick, defaults=total)
 
 
-@app.function(at_least_once=True, cron="0 3 * * *", timezone="Europe/Berlin")
+@app.function(cron="0 3 * * *", timezone="Europe/Berlin")
 def clean_up() -> None:
     """Deletes the documents that were stopped or have failed, and all that are older than 30 days."""
     Document.objects.exclude(state__in=["working", "ok"]).delete()

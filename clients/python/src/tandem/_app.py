@@ -13,7 +13,7 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, overload
 
-from . import _around, _entity, _preset, _signature
+from . import _around, _entity, _repeats, _signature
 from ._background import list_text, queue_seconds, time_text
 from ._connection import Connection
 from ._cron import Cron
@@ -60,8 +60,8 @@ class App(_AppState):
     and the entities of the app.
     With fork, on Linux, the app is imported once, and workers and entities are forked from that process.
     The import must then leave no thread, process, connection or open GPU; start those in setup.
-    at_least_once, deploy_wait, requeue_on_drain and prefetch are the defaults of these options for all functions
-    of the app.
+    at_most_once, at_least_once, deploy_wait, requeue_on_drain and prefetch are the defaults of these options for all
+    functions of the app. at_most_once also holds for the methods of its entities.
     queue_timeout limits queue, schedule, status, retry and a cancel's silence. Give it a few seconds in a web app.
     It does not apply in workers, so that a job outlasts the restart of a server.
     Further arguments are settings of the pool, like start_timeout="5m".
@@ -78,7 +78,8 @@ class App(_AppState):
         slots: Sequence[Mapping[str, str | int]] | None = None,
         calls: Iterable[App | str] = (),
         fork: bool = False,
-        at_least_once: bool = False,
+        at_most_once: bool | None = None,
+        at_least_once: bool | None = None,
         deploy_wait: Seconds | None = None,
         requeue_on_drain: bool | None = None,
         prefetch: bool | None = None,
@@ -92,11 +93,11 @@ class App(_AppState):
         if prefetch is not None and not isinstance(prefetch, bool):
             raise TypeError(f"prefetch is True or False, unlike {prefetch!r}")
         _check_owner(owner)
-        _preset.check(at_least_once)
-        self._at_least_once = at_least_once
+        defaults: dict[str, Any] = {"at_most_once": at_most_once, "at_least_once": at_least_once}
+        defaults.update(deploy_wait=time_text(deploy_wait), requeue_on_drain=requeue_on_drain)
+        _repeats.check(defaults)
+        self._defaults = {name: value for name, value in defaults.items() if value is not None}
         self._calls = [self, *_listed(calls)]
-        self._deploy_wait = deploy_wait
-        self._requeue_on_drain = requeue_on_drain
         given: dict[str, Any] = {"owner": owner, "workers": workers, "concurrency": concurrency, "slots": slots}
         given["fork"] = fork or None  # Nodes of earlier releases do not know the setting.
         given["prefetch"] = prefetch
@@ -130,6 +131,7 @@ class App(_AppState):
         /,
         *,
         tool: bool | Mapping[str, Any] = False,
+        at_most_once: bool | None = None,
         at_least_once: bool | None = None,
         lost_after: Seconds | None = None,
         retries: int | None = None,
@@ -150,6 +152,7 @@ class App(_AppState):
         /,
         *,
         tool: bool | Mapping[str, Any] = False,
+        at_most_once: bool | None = None,
         at_least_once: bool | None = None,
         lost_after: Seconds | None = None,
         retries: int | None = None,
@@ -168,15 +171,16 @@ class App(_AppState):
         With tool, agents can call it through MCP. A dict gives settings of the tool, like {"timeout": "1m"}.
         It may also have the tool's name. Put this decorator above any others.
 
-        at_least_once says that the function is safe to repeat. Its runs are retried after an error, after a drain, and
-        about a minute after a crash, and they wait for a deploy. RunOptions has the options that it stands for. Each
-        of them overrides its value, whether you give it here, to the app or to a run.
+        A queued run starts again if a drain or a crash interrupts it. at_most_once forbids that. With at_least_once,
+        runs are also retried after an error, and start again sooner after a crash. RunOptions explains both. A run's
+        word overrides that of its function, and that one the app's.
 
         lost_after gives its runs a lease, like "5m" or 300: a run is killed and lost when no server has confirmed its
         machine for that long. It is from 10 seconds to 6 days, or "never". It overrides the lost_after of the app.
 
         retries, retry_on, retry_delay and timeout are defaults, which `options` overrides and explains.
-        So with retries, remote, stream, map and start use the queue. They also hold for runs that others queue.
+        So with retries or at_least_once, remote, stream, map and start use the queue.
+        They also hold for runs that others queue.
         deploy_wait and requeue_on_drain are defaults for queued runs, too. They override those of the app.
 
         prefetch lets a machine take short queued runs before its workers are free. If it never returns, they are lost
@@ -188,24 +192,25 @@ class App(_AppState):
         In place of these three, cron can be a Cron, which also has unique and expires.
         """
         marks = []  # The node checks their values when the pool starts.
-        _preset.check(at_least_once)
         given = {
+            "at_most_once": at_most_once,
+            "at_least_once": at_least_once,
             "retries": retries,
             "retry_on": list_text(retry_on),
             "retry_delay": time_text(retry_delay),
             "timeout": time_text(timeout),
-            "deploy_wait": time_text(self._deploy_wait if deploy_wait is None else deploy_wait),
-            "requeue_on_drain": self._requeue_on_drain if requeue_on_drain is None else requeue_on_drain,
+            "deploy_wait": time_text(deploy_wait),
+            "requeue_on_drain": requeue_on_drain,
             "prefetch": prefetch,
         }
-        given = {name: value for name, value in given.items() if value is not None}
+        _repeats.check(given)
+        given = _repeats.override(self._defaults, given)
         lease = time_text(lost_after)
-        if self._at_least_once if at_least_once is None else at_least_once:
-            given = {**_preset.AT_LEAST_ONCE, **given}
-            lease = lease or self._pool.get("lost_after") or _preset.LEASE
+        if given.get("at_least_once"):  # Its lease would override that of the pool.
+            lease = lease or self._pool.get("lost_after")
         if lease:
             marks.append(helper().lost_after(lease))
-        if given and given != {"requeue_on_drain": False}:
+        if given:
             marks.append(helper().defaults(**given))
         if isinstance(cron, Cron):
             if timezone is not None or overlap is not None:
@@ -234,7 +239,7 @@ class App(_AppState):
         for mark in marks:
             mark(endpoint.handler)
         endpoint.defaults = vars(endpoint.handler)["_tandem_defaults"] or {}
-        endpoint.has_lease = bool(vars(endpoint.handler)["_tandem_lost_after"] or self._pool.get("lost_after"))
+        endpoint.lease = vars(endpoint.handler)["_tandem_lost_after"] or self._pool.get("lost_after")
         if vars(endpoint.handler)["_tandem_schedule"]:
             _check_needs_no_argument(f)
         self._endpoints[f.__name__] = endpoint
@@ -252,6 +257,7 @@ class App(_AppState):
         idle: str | Seconds | None = None,
         workers: int | None = None,
         shared_keys: bool = False,
+        at_most_once: bool | None = None,
         calls: Iterable[App | str] = (),
         **pool: Any,
     ) -> Callable[[C], C]: ...
@@ -264,6 +270,7 @@ class App(_AppState):
         idle: str | Seconds | None = None,
         workers: int | None = None,
         shared_keys: bool = False,
+        at_most_once: bool | None = None,
         calls: Iterable[App | str] = (),
         **pool: Any,
     ) -> Any:
@@ -273,6 +280,8 @@ class App(_AppState):
         idle is how long a key lives without a call; the default is 10 minutes.
         workers is the most keys on one machine; the default is 100.
         With shared_keys, all owners reach the same instance with the same key.
+        at_most_once keeps the runs and schedules that are queued through this class from starting again after a drain
+        or a crash. Other clients must give it to each run.
         calls adds to those of the app. Further arguments are settings of the pool, and override those of the app.
         It does not inherit queue, idle_timeout, concurrency, slots, further_workers, recycle, fair and per_owner.
         queue is for each key.
@@ -287,6 +296,9 @@ class App(_AppState):
         RuntimeError. If keys wait for each other, also through functions, one call gets BadRequest with the code
         "cycle".
         """
+        _repeats.check({"at_most_once": at_most_once})
+        if at_most_once is None:
+            at_most_once = _repeats.forbids(self._defaults)
         pool["lost_after"] = time_text(pool.get("lost_after"))
         given = settings_of(idle, {**pool, "workers": workers, "shared_keys": shared_keys})
 
@@ -298,6 +310,8 @@ class App(_AppState):
             if (other := self._kinds.get(cls.__name__)) and not _is_redefinition(other.cls, cls):
                 raise ValueError(f"the app {self.name} has an entity {cls.__name__} already, in {other.cls.__module__}")
             kind = Kind(self, cls, {**given, "calls": _listed(calls)})
+            for method in kind.endpoints.values() if at_most_once else ():
+                method.defaults = {"at_most_once": True}  # Callers send it, because the queue asks no key's process.
             _entity.attach(kind)
             self._kinds[cls.__name__] = kind
             self._modules[_running_module()] = None

@@ -33,21 +33,25 @@ class ClaimedId(str):
 class RunOptions(TypedDict, total=False):
     """Further arguments of `options`, `start` and `start_exec`. Each implies the queue."""
 
+    at_most_once: bool | None
+    """A queued run starts again if a drain or a crash interrupts it. True forbids that, and False is like None.
+    A call is repeated only with retries or at_least_once."""
     at_least_once: bool | None
-    """Whether the job is safe to repeat. With True, the run is retried after an error, after a drain, and about a
-    minute after a crash, and it waits for a deploy. That stands for retries=25, retry_on="error,drained,lost",
-    requeue_on_drain=True, lost_after="45s" and deploy_wait="1h", each of which you can also give yourself.
-    False stands for retries=0 and requeue_on_drain=False."""
+    """With True, the run is also retried after an error, and starts again about a minute after a crash. That stands for
+    retries=25 and lost_after="45s", each of which you can also give yourself. False means at_most_once."""
     retries: int | None
-    """How often a failed run is tried again. It keeps its id. A stream then begins again with its first value."""
+    """How often the run is tried again after an error or a crash. 0 means at_most_once. The default is none after an
+    error, and 3 after crashes. The run keeps its id. A stream then begins again with its first value."""
     retry_on: str | Collection[str] | None
-    """Which ends are tried again: "error", "timeout", "drained" or "lost". The default is "error,drained"."""
+    """Which ends are tried again: "error", "timeout", "drained" or "lost". The default is "error,drained,lost"."""
     retry_delay: Seconds | None
     """The pause before the first retry; by default a second. It doubles with each retry."""
     requeue_on_drain: bool | None
-    """Whether the run waits again if the stop of its machine cancels it. That neither needs nor uses up a retry."""
+    """Whether the run waits again if the stop of its machine cancels it. That neither needs nor uses up a retry.
+    By default it does, unless it is a call, or retry_on lacks "drained"."""
     deploy_wait: Seconds | None
-    """How long the run waits for a deploy, if no machine has its function or takes its arguments."""
+    """How long the run waits for a deploy, if no machine has its function or takes its arguments. The default is
+    an hour, except for a call."""
     delay: Seconds | None
     """How long the run waits before it may begin."""
     at: datetime | str | None
@@ -55,7 +59,8 @@ class RunOptions(TypedDict, total=False):
     expires: Seconds | datetime | None
     """When it ends in the state deadline, unless it has begun."""
     unique: str | None
-    """While a run of yours with this text is open, a start returns that run, unless it is canceled."""
+    """While a run of yours with this text is open, a start returns that run, unless it is canceled.
+    If that run is of another function or key, the start raises BadRequest with the code "unique-held"."""
     unique_while: Literal["open", "waiting"] | None
     """With "waiting", a start does not return a unique run that works. It queues one more, which follows that run."""
     id: str | uuid.UUID | None
@@ -175,6 +180,8 @@ OLD_HEADERS = {
 }
 
 _HEADERS: dict[str, tuple[str, Callable[[Any], object]]] = {
+    "at_most_once": ("X-Tandem-At-Most-Once", lambda is_set: None if is_set is False else _flag(is_set)),
+    "at_least_once": ("X-Tandem-At-Least-Once", _flag),
     "retries": ("X-Tandem-Retries", operator.index),
     "retry_on": ("X-Tandem-Retry-On", list_text),
     "retry_delay": ("X-Tandem-Retry-Delay", time_text),

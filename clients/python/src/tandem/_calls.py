@@ -13,7 +13,7 @@ import types
 from collections.abc import Awaitable, Callable, Generator
 from typing import TYPE_CHECKING, Any, cast
 
-from . import _offline, _preset, _raised, _scope, _wire
+from . import _offline, _raised, _repeats, _scope, _wire
 from ._background import prove_awaited
 from ._connection import Connection, Room
 from ._data import Run
@@ -47,10 +47,11 @@ class Caller:
 
     def __init__(self, endpoint: Definition, options: Options, is_blocking: bool) -> None:
         app = endpoint.app
-        if "at_least_once" in options.background:
-            options = _without_preset(options, endpoint)
-        self.endpoint, self.options, self._is_blocking = endpoint, options, is_blocking
-        self._is_queued = options != _NO_OPTIONS and options.order.is_given
+        has_order = options != _NO_OPTIONS and options.order.is_given
+        self._is_queued = has_order or _repeats.asks_for_retries(endpoint.defaults)
+        self.endpoint, self._is_blocking = endpoint, is_blocking
+        self.given = options  # Without what the function declares.
+        self.options = _with_declared(options, endpoint) if self._is_queued else options
         self._loop = None if is_blocking else app._connection.on_loop()
         self.client = self._loop.client if self._loop else app._connection.blocking()
         if options.on_behalf_of is not None:
@@ -103,6 +104,7 @@ class Caller:
         """Starts a run, and returns its id."""
         # The run of a nested start gets the seat of its caller only while that waits.
         if queue or self._is_nested or self._is_queued:
+            self.options = _with_declared(self.given, self.endpoint)
             return await self._queue(message, waits=not queue)
         deadline = time.monotonic() + LONGEST_WAIT
 
@@ -236,13 +238,26 @@ class Caller:
         await self.client._gateway.io.sleep(min(left, max(error.retry_after, PAUSE) * random.uniform(0.5, 1.5)))
 
 
-def _without_preset(options: Options, endpoint: Definition) -> Options:
-    """Replaces at_least_once by what it stands for, except where the function declares an option itself."""
-    given = options.background
-    if given["at_least_once"]:
-        given = {**{name: endpoint.defaults.get(name) for name in _preset.AT_LEAST_ONCE}, **given}
-    lease, background = _preset.expand(endpoint.target, options.lost_after, given)
-    return options._replace(lost_after=options.lost_after if endpoint.has_lease else lease, background=background)
+def _with_declared(options: Options, endpoint: Definition) -> Options:
+    """Returns the options of a queued run with what its function declares about repeats.
+
+    The workers may still have older code, and at_least_once of a run would override the function's single options.
+    """
+    given, declared = options.background, endpoint.defaults
+    if _repeats.asks_for_retries(declared):
+        names = declared.keys() - {"timeout", "prefetch"}
+    elif _repeats.forbids(declared) or given.get("at_least_once"):
+        names = declared.keys() - {"timeout", "prefetch", "retry_delay"}
+    else:
+        return options
+    background = _repeats.override({name: declared[name] for name in names}, given)
+    lease = options.lost_after
+    if background.get("at_least_once") and lease is None and endpoint.lease:  # The word has a lease of its own.
+        if declared.get("at_least_once"):
+            del background["at_least_once"]  # The workers declare both. A run's lease would be refused on macOS.
+        else:
+            lease = endpoint.lease
+    return options._replace(lost_after=lease, background=background)
 
 
 def _is_on_event_loop() -> bool:

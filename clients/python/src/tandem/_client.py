@@ -9,7 +9,7 @@ from collections.abc import AsyncIterable, Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
 
-from . import _job, _json, _offline, _outage, _parent, _preset, _saved, _scope, _trace, _wire
+from . import _job, _json, _offline, _outage, _parent, _saved, _scope, _trace, _wire
 from ._address import Verify
 from ._attach import Attachment
 from ._background import HasId, RunOptions, claim_of, id_of, prove, prove_awaited, queue_seconds
@@ -352,17 +352,16 @@ class AsyncClient(_Schedules):
         Error.may_exist says whether a run may exist.
         The run is canceled when nobody has been attached for unattended seconds, or after timeout seconds.
         With lost_after, it is killed and counts as lost when its machine has been cut off for so many seconds.
-        "never" turns that off. The default is that of its function or machine, or else 15 minutes if the run is
-        in a group, retried when lost, or queued for an entity.
+        "never" turns that off. The default is that of its function or machine, or else 15 minutes if the run may
+        start again after a crash, is in a group, or is queued for an entity.
         Without queue, timeout also limits the start itself, with its wait for a worker.
         RunOptions has the options for retries, for later and unique runs, and for runs that wait for others.
         """
         request = _json.request(_wire.run_request, target, await read_argument(self._gateway.io, arg))
         if key is not None or run_id is not None or background.get("id") is not None:
             _json.add_digest(request, self._gateway.headers, is_run_id=key is None and run_id is not None)
-        lease, options = _preset.expand(target, lost_after, background)
-        _wire.add_lost_after(request, lease)
-        order = Order(priority, group, replace, at_once, options)
+        _wire.add_lost_after(request, lost_after)
+        order = Order(priority, group, replace, at_once, background)
         return await self._start(request, queue, order, label, batch, key, run_id, unattended, timeout, on_behalf_of)
 
     async def start_exec(
@@ -390,9 +389,8 @@ class AsyncClient(_Schedules):
     ) -> Run:
         """Is like start, for the program of a pool. Its standard input is empty."""
         request = _wire.program_request(pool, args, env, dir=dir, merge=merge)
-        lease, options = _preset.expand(pool, lost_after, background)
-        _wire.add_lost_after(request, lease)
-        order = Order(priority, group, replace, at_once, options)
+        _wire.add_lost_after(request, lost_after)
+        order = Order(priority, group, replace, at_once, background)
         return await self._start(request, queue, order, label, batch, key, run_id, unattended, timeout, on_behalf_of)
 
     async def _start(

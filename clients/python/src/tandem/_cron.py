@@ -7,6 +7,7 @@ import inspect
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any
 
+from . import _repeats
 from ._errors import NotFound
 from ._wire import Seconds, as_argument
 
@@ -26,7 +27,8 @@ class Cron:
     overlap: str | None = None
     """What a tick does while the last run is open: "skip", which is the default, "wait" or "replace"."""
     unique: str | None = None
-    """The unique text of its runs. overlap then applies to any open run with this text, and cannot be "replace"."""
+    """The unique text of its runs. overlap then applies to any open run with this text, and cannot be "replace".
+    While a run of another function has the text, a tick waits."""
     expires: Seconds | None = None
     """A run ends as "deadline" unless it has begun this long after it was queued."""
 
@@ -45,9 +47,13 @@ def _options_of(caller: Caller) -> dict[str, Any]:
     """Returns the options to store. The function's defaults are left out, so that a deploy can change them."""
     given, defaults = caller.options._replace(on_behalf_of=None, logs=None)._asdict(), caller.endpoint.defaults
     given.update(given.pop("background"))
-    options = {name: value for name, value in given.items() if value not in (None, defaults.get(name))}
+    # The schedule's own at_least_once would override what is left out.
+    left_out = {} if given.get("at_least_once") and not defaults.get("at_least_once") else defaults
+    options = {name: value for name, value in given.items() if value not in (None, left_out.get(name))}
     if unfit := options.keys() - inspect.signature(caller.client.add_schedule).parameters.keys():
         raise TypeError(f"a schedule does not take the option {min(unfit)}")
+    if defaults.get("at_most_once") and caller.endpoint.target[0] != caller.endpoint.app.name:
+        options = _repeats.override({"at_most_once": True}, options)  # An entity declares nothing to the queue.
     return {"deploy_wait": defaults.get("deploy_wait"), **options}  # Old workers may not declare it.
 
 

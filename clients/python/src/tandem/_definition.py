@@ -37,7 +37,7 @@ class Definition:
     """A function of an app: its name, its signature and its options."""
 
     defaults: Mapping[str, Any] = {}  # The options that it declares.
-    has_lease = False  # Whether it declares lost_after, or its app does.
+    lease: str | None = None  # The lost_after that it declares, or else its app.
     named_by = ""  # The parameter that has the value of job.function, if this function only runs others.
     check: Callable[..., None] | None = None  # It gets the arguments before the hooks, and raises if they do not fit.
 

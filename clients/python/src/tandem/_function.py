@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
 from typing_extensions import Concatenate, ParamSpec, Self, Unpack
 
-from . import _preset
+from . import _repeats
 from ._background import RunOptions, headers_of
 from ._cron import Cron, add_schedule, remove_schedule
 from ._earlier import format_of_arguments
@@ -335,13 +335,10 @@ class _Remote(Generic[P, R]):
         With an option that implies the queue, the method of an entity runs in whichever process its key then has.
         A run from start, queue or attach keeps on_behalf_of for all its methods, and logs only for its stream.
         """
-        headers_of(_preset.expand("", None, background)[1])  # A wrong option fails now.
+        headers_of(background)  # A wrong option fails now.
         if timeout == math.inf and "timeout" in self._endpoint.defaults:
             timeout = _NO_TIMEOUT  # A run that has none would get that of its function.
-        earlier = self._options.background
-        if background.get("at_least_once") is False:  # It overrides what the function declares.
-            earlier = {k: v for k, v in earlier.items() if k not in _preset.AT_MOST_ONCE}
-        more = {**earlier, **{k: v for k, v in background.items() if v is not None}}
+        more = _repeats.override(self._options.background, background)
         options = Options(
             timeout, on_behalf_of, key, label, batch, unattended, priority, group, replace, at_once, lost_after, more
         )
@@ -352,13 +349,17 @@ class _Remote(Generic[P, R]):
     def start(self) -> Method[P, FunctionRun[R]]:
         """Starts a run, and returns when a worker has taken it.
 
-        Inside a function of the same app, it is like queue.
+        Inside a function of the same app, it is like queue. Otherwise the run is not repeated after a drain or a crash,
+        unless an option or the function's retries imply the queue.
         """
         return Method(lambda is_blocking, /, *args, **kwargs: self._start(is_blocking, False, args, kwargs))
 
     @property
     def queue(self) -> Method[P, FunctionRun[R]]:
-        """Is like start, but returns at once. The run waits in the cluster."""
+        """Is like start, but returns at once. The run waits in the cluster.
+
+        It starts again if a drain or a crash interrupts it, unless it has at_most_once.
+        """
         return Method(lambda is_blocking, /, *args, **kwargs: self._start(is_blocking, True, args, kwargs))
 
     @property
@@ -501,10 +502,7 @@ class StreamFunction(_Remote[P, R], Generic[P, R, L]):
 
 def add_members(endpoint: Endpoint) -> None:
     """Makes the endpoint's function look like a Function or a StreamFunction."""
-    declared = dict(endpoint.defaults)
-    timeout = declared.pop("timeout", None)
-    declared.pop("prefetch", None)  # It is no option of a run.
-    defaults = Options(timeout, background=declared if declared.get("retries") else {})  # Only retries need the queue.
+    defaults = Options(endpoint.defaults.get("timeout"))
     remote: Any = (StreamFunction if endpoint.streams else Function)(endpoint, defaults)
     for name in dir(remote):
         if not name.startswith("_"):

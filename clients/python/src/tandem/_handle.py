@@ -117,7 +117,7 @@ class _KeyEndpoint(Endpoint):
             method.streams,
             (key.actor, method.name),
         )
-        self.function = self._refuse
+        self.function, self.defaults = self._refuse, method.defaults
 
     def _refuse(self, /, *args: Any, **kwargs: Any) -> None:
         raise TypeError(f"{self.key.title} runs in another process: call {self.name}.remote(...)")
@@ -183,6 +183,7 @@ class _KeyCaller(Caller):
         if self._is_queued:  # It is for whichever instance the key has when the run is due.
             return await super()._start_run(client, message, queue)
         self._check_not_own()
+        self.options = self.given  # Such a run is never repeated, and at_most_once would take it to the queue.
         run = await self.restoring(super()._start_run(client.with_options(headers=self.headers()), message, False))
         self.meet(run.instance)
         return run

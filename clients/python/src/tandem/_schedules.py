@@ -8,7 +8,7 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, cast
 
-from . import _json, _offline, _parent, _preset, _wire
+from . import _json, _offline, _parent, _repeats, _wire
 from ._background import list_text, time_text
 from ._data import Schedule, parse_schedule
 from ._errors import BadRequest
@@ -41,6 +41,7 @@ class _Schedules:
         overlap: str | None = None,
         args: Sequence[str] | None = None,
         env: Mapping[str, str] | None = None,
+        at_most_once: bool | None = None,
         at_least_once: bool | None = None,
         retries: int | None = None,
         retry_on: str | Collection[str] | None = None,
@@ -63,9 +64,10 @@ class _Schedules:
         body: dict[str, Any] = {"cron": cron, "timezone": timezone, "overlap": overlap}
         body.update(actor=actor, endpoint=endpoint, arg=arg, args=args, env=dict(env) if env else None)
         body.update(retries=retries, retry_on=list_text(retry_on), retry_delay=time_text(retry_delay))
-        body.update(deploy_wait=time_text(deploy_wait), requeue_on_drain=requeue_on_drain, at_least_once=at_least_once)
-        lease, body = _preset.expand(target, lost_after, body)
-        body.update(timeout=time_text(timeout), lost_after=time_text(lease), priority=priority, label=label)
+        body.update(deploy_wait=time_text(deploy_wait), requeue_on_drain=requeue_on_drain)
+        body.update(at_most_once=at_most_once, at_least_once=at_least_once)
+        _repeats.check(body)
+        body.update(timeout=time_text(timeout), lost_after=time_text(lost_after), priority=priority, label=label)
         body.update(unique=unique, expires=time_text(expires))
         data = _json.encode({key: value for key, value in body.items() if value is not None}, "")
         request = Request("PUT", _wire.path("schedules", name), {"Content-Type": _wire.json_type(arg)}, data)

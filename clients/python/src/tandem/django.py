@@ -36,7 +36,7 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 from django.utils.module_loading import autodiscover_modules, import_string
 
-from . import _django_worker, _serve
+from . import _django_worker, _repeats, _serve
 from ._app import App
 from ._background import RunOptions
 from ._cron import Cron
@@ -48,6 +48,7 @@ from ._options import Options
 __all__ = ["Backend", "options", "schedule", "setup", "unschedule"]
 
 _OPTIONS = {*Options._fields, *RunOptions.__annotations__} - {"background"}
+_DEFAULTS = (*_repeats.WORDS, "requeue_on_drain", "deploy_wait")  # The options of runs that a back end takes.
 _STATUS = {"queued": "READY", "running": "RUNNING", "unknown": "RUNNING", "ok": "SUCCESSFUL"}
 _ERRORS = {"canceled": "tandem.Canceled", "deadline": "tandem.Timeout", "lost": "tandem.ConnectionLost"}
 
@@ -74,7 +75,7 @@ class _Task(Task):
 def options(task: Any = None, /, **given: Any) -> Any:
     """Returns the task with options of Function.options, like `options(ocr, unique="page-7").enqueue(7)`.
 
-    Without a task, it is a decorator: put `@options(at_least_once=True)` above `@task`.
+    Without a task, it is a decorator: put `@options(retries=3)` above `@task`.
     Other back ends ignore the options.
     """
     if unknown := given.keys() - _OPTIONS:
@@ -84,7 +85,8 @@ def options(task: Any = None, /, **given: Any) -> Any:
     if not isinstance(task, Task):
         raise TypeError(f"tandem.django.options takes a task, so put it above @task, unlike {task!r}")
     fields = {field.name: getattr(task, field.name) for field in dataclasses.fields(Task)}
-    return _Task(**fields, tandem_options={**getattr(task, "tandem_options", {}), **given})
+    merged = _repeats.override(getattr(task, "tandem_options", {}), given)
+    return _Task(**fields, tandem_options={**merged, **given})  # None unsets an option.
 
 
 def schedule(task: Any, name: str, cron: str | Cron, /, *args: Any, **kwargs: Any) -> Schedule:
@@ -115,9 +117,9 @@ class Backend(BaseTaskBackend):
     """Queues each task as a run, whose label is the path of the task.
 
     The option app is the path of an App, or a dict with such a path for each of the QUEUES.
-    The options at_least_once and requeue_on_drain are the defaults of these options for its tasks.
+    A task starts again if a drain or a crash interrupts it, and waits an hour for a machine that can run it.
+    The options at_most_once, at_least_once, requeue_on_drain and deploy_wait change that for all its tasks.
     A task that raises tandem.Snooze is READY again, and sends no task_finished.
-    The option deploy_wait, like "10m", lets a task wait that long for a machine that has it and takes its arguments.
     A canceled task has the status FAILED, and the error tandem.Canceled.
     """
 
@@ -141,10 +143,7 @@ class Backend(BaseTaskBackend):
         function = self._function(task.queue_name, ASYNC if inspect.iscoroutinefunction(task.func) else PLAIN)
         at = task.run_after and task.run_after.astimezone()
         function = function.options(label=task.module_path, priority=int(task.priority), at=at)
-        function = function.options(at_least_once=self.options.get("at_least_once") or None)
-        if "requeue_on_drain" in self.options:
-            function = function.options(requeue_on_drain=self.options["requeue_on_drain"])
-        function = function.options(deploy_wait=self.options.get("deploy_wait"))
+        function = function.options(**{name: self.options.get(name) for name in _DEFAULTS})
         function = function.options(**getattr(task, "tandem_options", {}))
         using = {name: getattr(task, name) for name in ("priority", "queue_name", "run_after")}
         using["backend"] = self.alias
