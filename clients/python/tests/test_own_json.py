@@ -45,11 +45,11 @@ class Hidden(Salted):
     text: Annotated[str, pydantic.PlainSerializer(lambda _: "****", when_used="json")]
 
 
-def stored(annotation, value, is_result=True):
+def stored(annotation, value):
     """Returns the answer without the addition, and with it."""
     codec, parts = Codec("result", annotation), []
     data = codec.write(value, parts, with_secrets=True)
-    return _tagged.pack(data, parts), _own_json.pack(codec, value, data, parts, is_result)
+    return _tagged.pack(data, parts), _own_json.pack(codec, value, data, parts)
 
 
 def own_form(record):
@@ -80,16 +80,14 @@ def test_the_first_record_notes_what_differs():
     assert message == bare
 
 
-@pytest.mark.parametrize(
-    ("room", "is_result", "form"), [(1000, True, "refused"), (1000, False, "patch"), (-1, True, "patch")]
-)
-def test_an_addition_takes_no_result_out_of_the_history(room, is_result, form):
-    _, message = stored(Hidden, Hidden(text="a" * (_own_json.MAX_KEPT - len('{"text":""}') - room)), is_result)
-    assert (len(_wire.to_json(message)) <= _own_json.MAX_KEPT) == (form == "refused")
+@pytest.mark.parametrize(("limit", "form"), [(8 << 20, "patch"), (1000, "refused")])
+def test_only_its_own_size_limits_an_addition(monkeypatch, limit, form):
+    monkeypatch.setattr(_own_json, "_MAX_OWN", limit)
+    _, message = stored(Hidden, Hidden(text="a" * ((512 << 10) - 1000)))
     assert own_form(message).keys() == {form}
 
 
-@pytest.mark.parametrize(("kind", "room"), [(Salted, 1000), (Text, 0), (Hidden, 0)])
-def test_a_result_without_room_stays_as_earlier_releases_have_it(kind, room):
-    bare, message = stored(kind, kind(text="a" * (_own_json.MAX_KEPT - len('{"text":""}') - room)))
+def test_computed_fields_beyond_that_size_are_left_out(monkeypatch):
+    monkeypatch.setattr(_own_json, "_MAX_OWN", 1000)
+    bare, message = stored(Salted, Salted(text="a"))
     assert message == bare

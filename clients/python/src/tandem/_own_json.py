@@ -23,37 +23,30 @@ from ._marks import COLLECTIONS, SEQUENCES
 from ._plan import UNUSUAL
 from ._tagged import NOTE
 from ._values import Codec, _warn_once
-from ._wire import Pieces, to_json
+from ._wire import to_json
 
-MAX_KEPT = 512 << 10  # The history keeps a result of so many bytes; see MaxRecordResult in Go's package journal.
 _FEW_BYTES = 1 << 16  # More bytes and arrays are slow to compare, so their annotation alone decides.
-# Limit (python): JSON that a class writes itself, in the result of a run that Python has started: {bytes}, or the room
-# that the result leaves in the history. Other languages get no computed fields, or an error if other values differ.
+# Limit (python): JSON that a class writes itself, in the result of a run that Python has started: {bytes}.
+# Other languages get no computed fields, or an error if other values differ.
 _MAX_OWN = 8 << 20
 _TOO_LARGE = to_json({"refused": "the JSON of its classes is too large to keep"})
 
 
-def pack(codec: Codec, value: Any, data: Any, parts: Sequence[Any], is_result: bool) -> Any:
-    """Is like _tagged.pack for what codec has written for value.
-
-    A result that the history would keep without the addition is also kept with it.
-    """
+def pack(codec: Codec, value: Any, data: Any, parts: Sequence[Any]) -> Any:
+    """Is like _tagged.pack for what codec has written for value."""
     bare = _tagged.pack(data, parts)
     if not (forms := _forms_or_refusal(codec, value, data, parts)):
         return bare
-    must_fit = is_result and _fits(bare)
-    if (converted := _converted(codec, value)) and (not must_fit or _fits(converted[0])):
+    if converted := _converted(codec, value):
         return converted[0]
     data = json.loads(to_json(data))  # It may share a dict with value.
     hosts = itertools.chain(_objects(value, data, only_records=True), _objects(value, data, only_records=False))
     unused: dict[str, Any] = {}
     host = next(hosts, unused)
     note = host.pop(NOTE, {})
-    for form in (form for form in forms if len(form) <= _MAX_OWN):
+    if form := next((form for form in forms if len(form) <= _MAX_OWN), None):
         host[NOTE] = {"json": base64.b64encode(zlib.compress(form)).decode(), **note}
-        message = _tagged.pack(data, [*parts, form] if host is unused else parts)
-        if not must_fit or _fits(message):
-            return message
+        return _tagged.pack(data, [*parts, form] if host is unused else parts)
     _warn_once(
         "other languages get a large result without the JSON of its classes, such as computed fields: return less"
     )
@@ -71,12 +64,6 @@ def _converted(codec: Codec, value: Any) -> list[Any]:
     except (_tagged.Refused, *_tagged.DAMAGE):  # A validator may take only the first form.
         return []
     return [] if _forms_or_refusal(codec, arrived, data, parts) else [_tagged.pack(data, parts)]
-
-
-def _fits(message: Any) -> bool:
-    if isinstance(message, (bytes, Pieces)):
-        return (len(message) + 2) // 3 * 4 + 2 <= MAX_KEPT  # As a string with base64.
-    return len(to_json(message)) <= MAX_KEPT
 
 
 def _objects(value: Any, data: Any, only_records: bool) -> Iterator[dict[str, Any]]:

@@ -178,7 +178,7 @@ class Signature:
 
     def write_result(self, value: Any, is_exact: bool, is_shared: bool = False) -> Any:
         """With is_shared, others than the caller may read it, as with a run."""
-        return _write(self._result, value, is_exact, is_shared, not self._streams)
+        return _write(self._result, value, is_exact, is_shared)
 
     def write_returned(self, value: Any, is_exact: bool, is_shared: bool = False) -> Any:
         """A value that cannot be sent fails only those who ask for it. Most callers want only the stream."""
@@ -186,7 +186,7 @@ class Signature:
             return None
         try:
             self._returned.prepare(self._name)
-            return _write(self._returned, value, is_exact, is_shared, True)
+            return _write(self._returned, value, is_exact, is_shared)
         except (BadValue, TypeError) as error:
             return {_UNSENT: str(error)}
 
@@ -271,12 +271,12 @@ def _eager(hint: Any) -> Any:
     return hint
 
 
-def _write(codec: Codec, value: Any, is_exact: bool, is_shared: bool, is_result: bool) -> Any:
+def _write(codec: Codec, value: Any, is_exact: bool, is_shared: bool) -> Any:
     if not is_exact:
         return codec.write_plain(value)
     parts: list[Any] = []
     data = codec.write(value, parts, with_secrets=True)
-    return _own_json.pack(codec, value, data, parts, is_result) if is_shared else _tagged.pack(data, parts)
+    return _own_json.pack(codec, value, data, parts) if is_shared else _tagged.pack(data, parts)
 
 
 def _unpack(message: Any) -> tuple[Any, Sequence[Any]]:
