@@ -320,10 +320,11 @@ function failure(e, isDone = false) {
     : [typeof e, typeof e === "string" ? e : inspect(e)];
   const code = e instanceof BadRequest ? "bad_request" : undefined;
   const mismatch = e instanceof Mismatch || undefined;
+  const interrupted = (e instanceof Error && Reflect.get(e, Symbol.for("tandem.interrupted"))) || undefined; // The client sets it.
   const members = { type: String(type), message: String(message).slice(0, maxText), trace, snooze: e instanceof Snooze || undefined, code };
   const delay = (e instanceof Retry || e instanceof Snooze) && e.delay !== undefined ? Math.max(1, Math.ceil(e.delay)) : undefined;
   const noRetry = e instanceof NoRetry || isDone || undefined; // Nodes of release 0.6.0 do not know done.
-  return "," + JSON.stringify({ ...members, mismatch, done: isDone || undefined, no_retry: noRetry, retry_ms: delay }).slice(1, -1);
+  return "," + JSON.stringify({ ...members, mismatch, interrupted, done: isDone || undefined, no_retry: noRetry, retry_ms: delay }).slice(1, -1);
 }
 
 /** The first SIGTERM or SIGINT that the program has caught. Its jobs may then return early, so none of them succeeds. */

@@ -2696,6 +2696,8 @@ def _failure(job: Job, error: BaseException) -> str:
     code: dict[str, Any] = {"code": "bad_request"} if isinstance(error, BadRequest) else _retry_members(error)
     if inspect.getattr_static(error, "_tandem_mismatch", False):
         code["mismatch"] = True
+    if inspect.getattr_static(error, "_tandem_interrupted", False):  # It is from work that the job has called.
+        code["interrupted"] = True
     if inspect.getattr_static(error, "_tandem_done", False):  # It is from after the work.
         if _worker.stop_signal:
             return _signal_failure()

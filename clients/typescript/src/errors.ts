@@ -13,6 +13,7 @@ export interface Problem {
   source?: string;
   error_type?: string;
   rejected?: boolean;
+  interrupted?: boolean;
   stack?: string;
 }
 
@@ -42,6 +43,8 @@ export class TandemError extends Error {
     this.hint = problem.hint ?? "";
     this.link = problem.link ?? "";
     this.begun = problem.begun ?? true;
+    // A job that lets such an error escape has not failed by itself, and is repeated. The worker helper reads the mark.
+    if (problem.interrupted) Object.defineProperty(this, Symbol.for("tandem.interrupted"), { value: true });
   }
 }
 
@@ -128,6 +131,10 @@ export class Unavailable extends TandemError {
 /** A connection was lost, to the gateway or behind it. The work may have run in part or in full. */
 export class ConnectionLost extends TandemError {
   override name = "ConnectionLost";
+
+  constructor(problem: Problem, options?: ErrorOptions) {
+    super({ interrupted: true, ...problem }, options);
+  }
 }
 
 /** How a program has ended. */
@@ -242,7 +249,9 @@ export function errorOf(problem: Problem): TandemError {
   }
   if (code === "body" && isRefusal) return new Unavailable(problem); // The upload has stalled or broken off.
   if (code === "key-running" || (isRefusal && [429, 502, 503].includes(status))) return new Unavailable(problem);
-  if (code === "key-in-doubt" || [502, 503, 504].includes(status)) return new ConnectionLost(problem);
+  if (code === "key-in-doubt" || [502, 503, 504].includes(status)) {
+    return new ConnectionLost({ interrupted: code === "", ...problem }); // A problem without a code is not the gateway's own.
+  }
   if (status === 401 || status === 403) return new Denied(problem);
   if (status === 404 || status === 410) return new NotFound(problem);
   return status >= 400 && status < 500 && status !== 429 ? new BadRequest(problem) : new TandemError(problem);

@@ -6,6 +6,7 @@ import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setImmediate as turn } from "node:timers/promises";
 
+import { Client } from "tandem-actors";
 import { serve, stream } from "tandem-actors/worker";
 
 import { accepted, nest, refused } from "./values.js";
@@ -49,6 +50,7 @@ serve({
   accepted: (i) => nest(accepted[i][0]),
   refused: (i) => nest(refused[i][0]),
   *refusedItem(i) { yield nest(refused[i][0]); },
+  calls: (url) => new Client({ url, retry: 0 }).call("a/b"),
   unmarked: (name) => sources[name](),
   marked: stream((name) => sources[name]()),
   async *request({ sender, paths }, job) {

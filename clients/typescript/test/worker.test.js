@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import { test } from "node:test";
 
 import { start } from "./frames.js";
-import { internal, serving } from "./mock.js";
+import { internal, problem, serving } from "./mock.js";
 import { accepted, nest, refused } from "./values.js";
 
 const { stringify } = await internal("json.js");
@@ -18,6 +18,21 @@ await once(server.listen(0, "127.0.0.1").unref(), "listening");
 server.on("connection", (socket) => socket.unref());
 
 const { hello, run } = await start("subject.mjs", [server.address().port]);
+
+test("an error that only passes on the interruption of a callee says so", async (t) => {
+  for (const [answer, want] of [
+    [problem({ status: 502, code: "link-lost", interrupted: true }), true],
+    [problem({ status: 409, code: "canceled", interrupted: true }), true],
+    [(response) => response.socket.destroy(), true],
+    [problem({ status: 409, code: "canceled" }), undefined],
+    [problem({ status: 409, code: "key-in-doubt" }), undefined],
+    [problem({ status: 500, code: "failed" }), undefined],
+  ]) {
+    const { url } = await serving(t, [answer, problem({ status: 404, code: "context-not-found" })]); // For a cancel.
+    const end = await run("calls", url);
+    assert.deepEqual([end.frame, end.interrupted], ["error", want], end.message);
+  }
+});
 
 test("a value that JSON would lose fails by the name of its field", async (t) => {
   const { client } = await serving(t, []);

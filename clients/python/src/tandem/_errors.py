@@ -32,6 +32,7 @@ class Error(Exception):
     """Where the remote work was when it failed or was canceled."""
     retry_after = 0.0
     """How many seconds the gateway asks clients to wait."""
+    _tandem_interrupted = False  # A job that lets such an error escape has not failed by itself, and is repeated.
 
     def __init__(self, message: str, **attributes: Any) -> None:
         super().__init__(message)
@@ -161,6 +162,8 @@ NotSentInTime.__module__ = __name__  # The package does not export it, and pickl
 class ConnectionLost(Error):
     """The connection to the gateway or to the work's node was lost. The work may have been done, in part or in full."""
 
+    _tandem_interrupted = True
+
 
 class StateGone(Error):
     """An entity has lost what it had in memory. Unless it has ended during this call, begun is False."""
@@ -192,8 +195,8 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     more: dict[str, Any] = {}
     if code == "canceled":
         kind, more = Canceled, {"canceller": get("canceller", ""), "reason": get("reason", "")}
-    elif code == "deadline":  # Its hint is about headers.
-        kind, more = Timeout, {"hint": ""}
+    elif code == "deadline":  # Its hint is about headers, unless a handler ignores a cancel.
+        kind, more = Timeout, {} if get("error_type") == "too_slow" else {"hint": ""}
     elif code == "token":  # So is this one.
         kind, more = Denied, {"hint": "pass token=, or set TANDEM_TOKEN or TANDEM_TOKEN_FILE"}
     elif code == "no-storage" and not begun:  # And this one.
@@ -220,6 +223,8 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
         kind = Rejected if get("rejected") else kind
     known = {"hint": get("hint", ""), "traceback": get("stack", ""), "retry_after": get("retry_after", 0), **more}
     known["link"] = get("link", "")
+    if code:  # A problem without one is not the gateway's own.
+        known["_tandem_interrupted"] = bool(get("interrupted"))
     return kind(message, code=code, http_status=status, id=id, instance=instance, begun=begun, **known)
 
 
