@@ -401,6 +401,9 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	if err != nil {
 		return run, spec, err
 	}
+	if err := x.client.AddLargeArguments(ctx, &record); err != nil {
+		return run, spec, err
+	}
 	old := &record.Run
 	// An entity is an actor that serves one key. Keys that are private to an owner are recorded with the owner as a
 	// prefix. Sending such a name again would add a second prefix, and reach a different entity.

@@ -55,8 +55,8 @@
 //	Q8  The next run of a group begins only when the processes of the last one are
 //	    gone. A new term delays only the groups for which the store does not show that.
 //	Q9  The request of a run is removed when its last attempt begins, or the run ends.
-//	    It stays until the end if the run has snoozed, or a drain requeues it. So does a
-//	    large one, unless the requests of assigned runs take more than half of the room.
+//	    It stays until the end if it is large, or the run may wait again. The requests of
+//	    assigned runs take at most half of the room.
 //	Q10 A run is accepted only for a name that the cluster has had, or that an
 //	    operator has declared. It waits for an actor that takes it, and fails only
 //	    if none has ever had its endpoint, and no Go actor that may have it is away.
@@ -121,9 +121,9 @@
 //	Q36 A run is accepted only if all servers have its MinRelease. An older dispatcher
 //	    does not start it, and keeps its options and its position in its group. A cancel
 //	    or a limit on its wait still ends it.
-//	Q37 A result that is too large for its record is kept if its node offers it while a step
-//	    waits for it, there is room, and all servers know such copies. It stays until all
-//	    such steps have ended. Copies take none of the room for runs.
+//	Q37 A result that is too large for its record is stored in pieces, and only for the node
+//	    of its run. The large request of a run that has not succeeded becomes the pieces of
+//	    its arguments, without variables and input, unless the run is private.
 //	Q38 The commit of a final end answers the clients that wait for it. They get the end
 //	    only if it is the whole report of the run's node. Others are sent to that node.
 //
@@ -168,7 +168,7 @@
 //	uniques          unique.go      the open run of each unique text, and its follower
 //	usage            room.go        how full the queue is
 //	partTable        parts.go       the pieces of large requests
-//	resultTable      results.go     the large results for which steps wait; results_readers.go finds these steps
+//	conversionTable  content_convert.go  requests that become arguments; content.go stores and serves pieces
 //	poolTable        pools*.go      what pools have declared, and which actors are alive
 //	offerTable       offer.go       which actors know of ready runs, and which refuse them
 //	codeTable        deploy_codes.go  which code the actors run, and have lately run
