@@ -184,7 +184,11 @@ func servePreset() {
 	idle := func(context.Context, any) (any, error) { return nil, nil }
 	safe := worker.Func("safe", idle).AtLeastOnce()
 	own := worker.Func("own", idle).WithLostAfter(time.Hour).AtLeastOnce().WithDefaults(worker.Defaults{Retries: 2, RetryOn: "lost", DeployWait: "5s"})
-	if err := worker.Serve(safe, own); err != nil {
+	once := worker.Func("once", idle).AtMostOnce()
+	unsafe := worker.Func("unsafe", idle).WithDefaults(worker.Defaults{AtLeastOnce: new(false)})
+	zero := worker.Func("zero", idle).WithDefaults(worker.Defaults{NoRetries: true, NoRequeueOnDrain: true})
+	plain := worker.Func("plain", idle).WithDefaults(worker.Defaults{Timeout: "1m"})
+	if err := worker.Serve(safe, own, once, unsafe, zero, plain); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
 }
@@ -194,6 +198,10 @@ const { serve, defaults, lostAfter } = require("./worker.cjs");
 serve({
   safe: defaults({ atLeastOnce: true }, () => null),
   own: defaults({ atLeastOnce: true, retries: 2, retryOn: ["lost"], deployWait: "5s" }, lostAfter("1h", () => null)),
+  once: defaults({ atMostOnce: true }, () => null),
+  unsafe: defaults({ atLeastOnce: false }, () => null),
+  zero: defaults({ retries: 0, requeueOnDrain: false }, () => null),
+  plain: defaults({ timeout: "1m" }, () => null),
 });
 `
 
@@ -207,18 +215,33 @@ def safe(job): pass
 @worker.lost_after("1h")
 def own(job): pass
 
-worker.serve(safe, own)
+@worker.defaults(at_most_once=True)
+def once(job): pass
+
+@worker.defaults(at_least_once=False)
+def unsafe(job): pass
+
+@worker.defaults(retries=0, requeue_on_drain=False)
+def zero(job): pass
+
+@worker.defaults(timeout="1m")
+def plain(job): pass
+
+worker.serve(safe, own, once, unsafe, zero, plain)
 `
 
-func TestRunPolicy_hasThePresetThatAWorkerDeclares(t *testing.T) {
+func TestRunPolicy_hasOnlyWhatAWorkerDeclares(t *testing.T) {
 	t.Parallel()
 	eachWorker(t, "preset", presetPython, presetNodeJS, func(t *testing.T, cfg Config) {
 		s := open(t, cfg)
 		for name, want := range map[string]runopt.Options{
-			"safe": {},
-			"own":  {Retries: new(2), RetryOn: runopt.OnLost, DeployWait: 5 * time.Second, LostAfter: time.Hour},
+			"safe":   {AtLeastOnce: new(true)},
+			"once":   {AtMostOnce: true},
+			"unsafe": {AtLeastOnce: new(false)},
+			"zero":   {Retries: new(0), RequeueOnDrain: new(false)},
+			"plain":  {Timeout: time.Minute},
+			"own":    {AtLeastOnce: new(true), Retries: new(2), RetryOn: runopt.OnLost, DeployWait: 5 * time.Second, LostAfter: time.Hour},
 		} {
-			want.SetAtLeastOnce("")
 			if got := s.pool.RunPolicy(name); got.Policy != want.Policy() || got.LostAfter != want.LostAfter {
 				t.Errorf("%s has %+v", name, got)
 			}
