@@ -135,6 +135,7 @@ func ProblemOfJob(ctx context.Context, end *job.End) *web.Problem {
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && end.Code == job.CodeFailed {
 		p.Rejected = job.IsRejection(remote, end.Actor)
 	}
+	p.Interrupted = end.Code == job.CodeStopping || end.Code == job.CodeDraining || job.IsInterruption(err, end.Actor)
 	if end.MayHaveBegun && end.Code == job.CodeStopping {
 		p.Hint = "the work had begun, and was canceled; if it may run twice, try again at another node"
 	}

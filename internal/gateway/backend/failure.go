@@ -60,7 +60,7 @@ func (t *try) failureOfWork(p *web.Problem) *runapi.Failure {
 		f.Kind, f.Text = runapi.Failed, strings.TrimPrefix(p.Detail, p.Source+": ")
 	case job.CodeCanceled:
 		f.Kind, f.Text = runapi.Canceled, p.Reason
-		f.Canceller = parseActor(p.Canceller)
+		f.Canceller, f.IsIndirect = parseActor(p.Canceller), p.Interrupted
 	case job.CodeDeadline:
 		f.Kind = runapi.Deadline
 	case job.CodeArgument:
