@@ -107,8 +107,8 @@
 //	Q30 A run whose job snoozes waits again, and so does a drained one that has asked for
 //	    that. Neither uses up a retry or prolongs later pauses, and a cancel prevents both.
 //	Q31 A start that is unique while it waits gets only a run that no node has. No start
-//	    gets a canceled one. The new run then follows the holder of the text, and begins
-//	    when the last attempt of that is gone.
+//	    gets a canceled or overdue one, or that of a silent node. The new run then follows
+//	    the holder of the text, and begins when the last attempt of that is gone.
 //	Q32 A run whose id does not tell when it was queued gets a sort id that does. That
 //	    gives it its position and its age, in the queue and in lists.
 //	Q33 A request with a reach, which the job of an app's owner sends, replaces only runs

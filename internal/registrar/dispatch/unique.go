@@ -73,8 +73,8 @@ func (s *queueState) freeUnique(run identity.UUID) {
 }
 
 // holderOf returns the open run that holds the unique text of the start a, or nil. Of two, that is the one that begins
-// last. holderOf lets a follow the holder instead if that is canceled or overdue, or if a node has it and a is unique
-// only while it waits.
+// last. holderOf lets a follow the holder instead if that is canceled or overdue, if its node is silent, or if a node
+// has it and a is unique only while it waits.
 //
 // The holders must already have been read from the store into s.round, because a node may have reported an end only to
 // the store. Those that are over lose the text.
@@ -91,7 +91,9 @@ func (s *queueState) holderOf(a *queue.Add) (last *store.Entry) {
 	if last == nil {
 		return nil
 	}
-	isTooLate := !last.IsWaiting() && a.Waiting.Extras().UniqueWhileWaiting || queue.IsOverdue(&last.Record.Run)
+	_, isSilent := s.detector.SilentFor(last.Record.Run.Node.UUID)
+	mayMissWork := a.Waiting.Extras().UniqueWhileWaiting || isSilent || queue.IsOverdue(&last.Record.Run)
+	isTooLate := mayMissWork && !last.IsWaiting()
 	if !isTooLate && !s.isCanceledHolder(last.ID()) {
 		return last
 	}
