@@ -29,10 +29,6 @@ func (t *try) queue(ctx context.Context) (a runapi.Answer, err error) {
 		return runapi.Fail(runapi.Misuse, "RunOptions: %v", wrong), nil
 	}
 	run, err := t.start(ctx, spec)
-	if err == nil && run.ID != t.Run && !t.isFor(run.By, run.Actor.Name, run.Endpoint) { // Its result may have another type.
-		const text = "the open run %v of %s/%s has the same Unique text: put the name of the endpoint into that text"
-		return runapi.Fail(runapi.Misuse, text, run.ID, run.Actor.Name, run.Endpoint), nil
-	}
 	if hasCode(err, "invalid") {
 		if _, badID := queue.ParseID(t.Run.String()); badID != nil { // The server makes the same check.
 			return runapi.Fail(runapi.Misuse, "the server refuses the id of the run: %q: %v", t.Run, badID), nil
