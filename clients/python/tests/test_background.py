@@ -100,7 +100,9 @@ def test_prefetch_is_declared_and_not_sent_with_runs(prefetch):
     def work() -> None: ...
 
     assert work.options()._endpoint.defaults["prefetch"] is prefetch
-    assert "prefetch" not in work.options()._caller(True).options.background
+    with tandem.testing.Recorder() as recorded:
+        work.queue()
+    assert recorded.queued[0].options == {"retries": 1}
 
 
 def test_prefetch_of_an_app_is_a_flag_of_its_pool():

@@ -119,11 +119,11 @@ def test_a_caller_can_run_only_tasks(site, path, why):
 def test_a_task_that_does_not_fit_waits_for_a_deploy(site):
     def queue(name, **kwargs):
         task = {"task": f"django_site.{name}", "kwargs": kwargs}
-        return site.client.start("site/django_task", task, deploy_wait="1h")
+        return site.client.start("site/django_task", task, queue=True)
 
     for run in queue("added"), queue("lose_connection", added=1), queue("decorated", added=1):
         eventually(lambda run=run: "waits for a deploy" in str(site.client.get_run(run.id).waits))
         site.client.cancel(run.id, "no deploy comes")
-    begun = tandem.django.options(site.decorated, deploy_wait="1h").enqueue(recurses=True)
-    for result in begun, site.lose_connection.enqueue(added=1):
+    begun = site.decorated.enqueue(recurses=True)
+    for result in begun, tandem.django.options(site.lose_connection, deploy_wait=0).enqueue(added=1):
         assert finished(result).errors[0].exception_class is TypeError
