@@ -86,7 +86,7 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 	case journal.RunCanceled:
 		p = web.Problemf(http.StatusConflict, "canceled", "%s", run.Verdict())
 		p.Canceller = run.Canceller.String()
-		p.Reason = run.Reason
+		p.Reason, p.Interrupted = run.Reason, run.Drained
 		p.Stack = end.Stack
 	case journal.RunDeadline:
 		p = web.Problemf(http.StatusGatewayTimeout, "deadline", "%s", run.Reason).WithHint("the work was canceled; X-Request-Timeout gives it more time")
@@ -96,6 +96,7 @@ func ProblemOf(end runs.End) (p *web.Problem) {
 		p.Stack = end.Stack
 	case journal.RunLost:
 		p = web.Problemf(http.StatusBadGateway, codeLinkLost, "%s", run.Reason).WithHint("the work is not started again")
+		p.Interrupted = run.Canceller.Name == ""
 		if runs.MayLackEnd(&run) {
 			p.Hint += ", and the end of its output may be missing"
 		}

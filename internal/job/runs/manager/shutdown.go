@@ -142,7 +142,7 @@ func (r *run) isAwaited() bool {
 
 // holdsUpOthers reports whether the end of r may let another run or attempt begin. Any queued run may be set to start
 // after r, which only the dispatcher knows. So the result is true for every unfinished run from the queue in a local
-// pool of processes. The manager's lock is held.
+// pool of processes or a Go actor. The manager's lock is held.
 func (r *run) holdsUpOthers() bool {
 	// Only an open run from the queue can hold up others.
 	if r.state.isFinal() || r.assignment == nil {
@@ -150,7 +150,8 @@ func (r *run) holdsUpOthers() bool {
 	}
 	// For other actors, it is assumed if a retry, or a run with the same Group or Unique, must not overlap with r, or
 	// if r is in a batch, whose runs may wait for a free place.
-	return r.pool != nil || r.mustBeAlone() || r.Run.Batch != identity.UUID{}
+	hasKnownEnd := r.pool != nil || r.inGo != nil // Its work may also turn out to be done.
+	return hasKnownEnd || r.mustBeAlone() || r.Run.Batch != identity.UUID{}
 }
 
 // mustBeAlone reports whether other work takes the place of r after its end, and must not overlap with it.

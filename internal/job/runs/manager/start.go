@@ -116,6 +116,8 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 		}
 	case t != nil && earlier.state == over: // The store was restored from a backup, and the run is queued again.
 		m.forget(earlier)
+	case t != nil: // The registrars have given up an earlier attempt, whose handler has yet to return.
+		return nil, fmt.Errorf("%w: an earlier attempt of run %v has not ended", cluster.ErrBusy, s.ID)
 	default:
 		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
 	}
