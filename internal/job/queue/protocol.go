@@ -57,7 +57,7 @@ type Answer struct {
 	Ended      []identity.UUID `cbor:"11,keyasint,omitempty"` // Some of the runs that Count counts.
 	OnTheirWay int             `cbor:"12,keyasint,omitempty"` // How many runs that a Cancel selects may be on their way to nodes.
 	Recalled   []identity.UUID `cbor:"70,keyasint,omitempty"` // Those of them that may be prefetched. They end when they return.
-	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part.
+	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part or the piece.
 	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
 
 	Added []Added `cbor:"90,keyasint,omitempty"` // After Adds.
@@ -81,11 +81,6 @@ type Answer struct {
 	Members []identity.UUID `cbor:"26,keyasint,omitempty"` // Some open runs of the list that is the Root of a Tree.
 
 	Schedules []ScheduleState `cbor:"40,keyasint,omitempty"`
-
-	Needs  []ResultNeed `cbor:"86,keyasint,omitempty"` // For each copy of OfferResults, and for FindResult.
-	Result *ResultCopy  `cbor:"87,keyasint,omitempty"` // After FindResult, if the queue has it.
-	// Unkept has, for steps among Waiters, an earlier run whose result the queue cannot keep.
-	Unkept map[identity.UUID]identity.UUID `cbor:"88,keyasint,omitempty"`
 
 	goworker.ReceiptField // After DeclareActors.
 
@@ -178,7 +173,6 @@ type Waiting struct {
 
 	Requeues int           `cbor:"50,keyasint,omitempty"` // How many of its attempts have used up no retry.
 	Follows  identity.UUID `cbor:"51,keyasint,omitzero"`  // The run with the same unique text that must end first.
-	HasSpare bool          `cbor:"-"`
 	// Key 52 is retired.
 	Losses int `cbor:"54,keyasint,omitempty"` // How many of its Requeues have followed a loss.
 	// HasNoInput says that an earlier attempt has got the end of the input, and nothing before that.
@@ -189,14 +183,12 @@ type Waiting struct {
 	Ahead *identity.UUID `cbor:"53,keyasint,omitempty"`
 }
 
-// A Part is a piece of a large request or result.
+// A Part is a piece of a large request.
 type Part struct {
 	ID   identity.UUID `cbor:"1,keyasint"`
 	Data []byte        `cbor:"2,keyasint"`
 	// Earlier has the parts of the same request that were sent before. They are kept for as long as more follow.
 	Earlier []identity.UUID `cbor:"3,keyasint,omitempty"`
-
-	IsOfResult bool `cbor:"4,keyasint,omitempty"` // It takes the room of results, not that of requests.
 }
 
 // A Pool says which runs the actors with a name take. The queue remembers it, and so can check runs while there is no

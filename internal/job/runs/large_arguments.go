@@ -34,7 +34,7 @@ func KeptArguments(s *job.Spec) []byte {
 
 // ArgumentsIn returns the [KeptArguments] of an encoded [StoredRequest], or nil if that is damaged.
 func ArgumentsIn(request []byte) []byte {
-	r, err := RequestOf(context.Background(), nil, &queue.Waiting{Request: request})
+	r, err := decodeRequest(request)
 	if err != nil {
 		return nil
 	}

@@ -147,6 +147,10 @@ func RequestOf(ctx context.Context, q *queue.Client, w *queue.Waiting) (r Stored
 	if err != nil {
 		return r, err
 	}
+	return decodeRequest(data)
+}
+
+func decodeRequest(data []byte) (r StoredRequest, err error) {
 	if err := queue.Unmarshal(data, &r); err != nil {
 		return r, fmt.Errorf("the store has a damaged request: %w", err)
 	}

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -137,8 +136,7 @@ func (s *queueState) lose(l *queue.Loss) (a queue.Answer) {
 func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 	r := &end.Run
 	// Delete the stored pieces of the run's request, including those kept for a retry.
-	s.parts.release(slices.Concat(a.parts, s.retries.remove(r.ID)))
-	a.parts = nil
+	s.endAssignedRequest(a, r.State)
 	// Stop watching for the loss of the run, and count its outcome in the failure statistics of its node.
 	s.detector.Forget(r.ID)
 	s.noteHealth(a, end)
@@ -296,7 +294,6 @@ func (s *queueState) noteBegun(a *assignment) {
 	if s.retries.of(a.run.ID).request() == nil {
 		s.parts.release(a.parts)
 	}
-	s.dropIfCrowded(a.run.ID)
 	a.parts, a.run.State = nil, journal.RunRunning
 	if a.run.Stored {
 		s.health.Works(s.round.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, a.since)

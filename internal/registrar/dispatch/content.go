@@ -44,7 +44,7 @@ func (rd *round) writePiece(p *queue.Piece, r *journal.Run) {
 func (s *queueState) fetchPiece(f queue.FetchPiece) queue.Answer {
 	// The store may have the end of a run a moment before the dispatcher notices it.
 	isEnding := f.Kind == queue.OfArguments && s.retries.of(f.Run) != nil
-	if isEnding || s.results.has(f.Run) {
+	if isEnding || s.conversions.has(f.Run) {
 		return queue.Answer{More: true}
 	}
 	if e := s.round.entries[f.ID()]; e != nil && e.IsNote(store.NotePiece) && len(e.Note.Data) > 0 {

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -57,13 +56,9 @@ type conversionTable struct {
 	count   map[identity.UUID]int // Of the pending ones, by run.
 }
 
-func newResultTable(_ *Config, rd *round, parts *partTable, _ *waitTable) *conversionTable {
+func newConversionTable(rd *round, parts *partTable) *conversionTable {
 	return &conversionTable{round: rd, parts: parts, count: make(map[identity.UUID]int)}
 }
-
-type resultTable = conversionTable
-
-func (*conversionTable) expire(context.Context) error { return nil }
 
 func (ct *conversionTable) has(run identity.UUID) bool { return ct.count[run] > 0 }
 
@@ -99,7 +94,7 @@ func (ct *conversionTable) endRequest(run identity.UUID, state string, w *queue.
 func (ct *conversionTable) convert(run identity.UUID, w *queue.Waiting) {
 	if len(w.Parts) > 0 {
 		c := conversion{Request: &partsOfRun{Run: run, Parts: w.Parts}, IsPrivate: w.Private}
-		ct.adopt(ct.round.writeNote(nil, store.NoteResult, queue.Marshal(c)))
+		ct.adopt(ct.round.writeNote(nil, store.NoteConversion, queue.Marshal(c)))
 	}
 }
 
@@ -168,8 +163,8 @@ func (c *conversion) begin(e *store.Entry) bool {
 	if c.Request == nil {
 		return true
 	}
-	// A backup is not of one moment, so a restored run may wait again with the same parts.
-	if e.Waiting != nil && slices.Equal(e.Waiting.Parts, c.Request.Parts) {
+	// A backup is not of one moment, so a restored run may be open again, and need its parts.
+	if e.IsOpen() {
 		c.Request.Parts = nil
 		return false
 	}
@@ -179,7 +174,7 @@ func (c *conversion) begin(e *store.Entry) bool {
 // endAssignedRequest removes the template and the request of the assigned run of a, which has ended in that state.
 func (s *queueState) endAssignedRequest(a *assignment, state string) {
 	if w := s.retries.of(a.run.ID).request(); w != nil {
-		s.results.endRequest(a.run.ID, state, w)
+		s.conversions.endRequest(a.run.ID, state, w)
 	} else {
 		s.parts.release(a.parts)
 	}
@@ -198,7 +193,7 @@ func (s *queueState) endLeftRequests() {
 		}
 		// The conversion finds out how the run has ended.
 		if w := t.request(); w != nil {
-			s.results.convert(id, w)
+			s.conversions.convert(id, w)
 		}
 		s.retries.remove(id)
 	}

@@ -28,7 +28,7 @@ func canceledBy(c *queue.Cancel) ending {
 func (s *queueState) end(e *store.Entry, how ending) {
 	s.dequeue(e)
 	// A large request is stored apart from the entry, in parts.
-	s.results.endRequest(e.ID(), how.state, e.Waiting)
+	s.conversions.endRequest(e.ID(), how.state, e.Waiting)
 	// Change a copy with the next version, which supersedes the stored entry.
 	e = revise(e, 1)
 	r := &e.Record.Run

@@ -75,7 +75,7 @@ var ready = func() chan struct{} {
 // needsRound returns a ready channel if work is left over: a bulk change or a conversion is unfinished, or a dependency of waiting runs
 // may have ended. Otherwise it returns nil, which blocks forever in a select.
 func (s *queueState) needsRound() <-chan struct{} {
-	if s.waits.hasDue() || s.bulk.hasWork() || s.results.hasWork() {
+	if s.waits.hasDue() || s.bulk.hasWork() || s.conversions.hasWork() {
 		return ready
 	}
 	return nil
@@ -166,7 +166,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 // Dependencies are checked before anything changes, because they are looked up in the history, which would miss
 // uncommitted changes.
 func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDue bool) error {
-	if err := s.results.work(ctx); err != nil {
+	if err := s.conversions.work(ctx); err != nil {
 		return err
 	}
 	if err := s.keys.read(ctx, calls); err != nil {

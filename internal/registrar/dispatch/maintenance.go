@@ -89,13 +89,6 @@ func (s *queueState) maintain(ctx context.Context) error {
 		s.pools.expire()
 		// Markers are stored cancels that forbid new runs.
 		s.markers.expire()
-		if hasLeftParts := s.retries.expire(); hasLeftParts {
-			// Dropped retries left pieces of their requests in the store. A recount finds these, so that they expire.
-			s.maintenance.mustRecount = true
-		}
-		if err := s.results.expire(ctx); err != nil {
-			return err
-		}
 		// Save how long nodes have been silent, so that a change of leader does not restart the timeouts.
 		s.losses.saveCheckpoint()
 		if s.maintenance.mustRecount {

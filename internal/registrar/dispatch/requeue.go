@@ -56,19 +56,6 @@ func (rt *retryTable) restore(q *queue.Requeue) {
 	rt.reserved += t.cost()
 }
 
-// dropIfCrowded removes the large request of a begun run if only a first snooze would need it, and the requests of
-// assigned runs take more than half of the room. They would otherwise limit how many runs can work at once (Q9).
-func (s *queueState) dropIfCrowded(run identity.UUID) {
-	t := s.retries.of(run)
-	if t == nil || t.Kept == nil || t.Cancel != nil {
-		return
-	}
-	isNeeded := t.Rules.RequeueOnDrain || t.Rules.Losses > 0 || t.Kept.Requeues > 0
-	if room, _ := s.cfg.Room(); !isNeeded && s.retries.reservedBytes() > room/2 {
-		s.parts.release(s.retries.remove(run))
-	}
-}
-
 // cancelOfSnoozed returns a cancel of the run of a, or nil. It includes those that still wait for its node, because a
 // client does not tell the queue when it cancels a run without a retry left.
 func (s *queueState) cancelOfSnoozed(a *assignment, r *journal.Run) *queue.Cancel {

@@ -124,8 +124,8 @@ func TestRetry_Q14AfterLossWaitsForALease(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a", "job"), w.join("b", "job")
 		id := w.add(retries(2, runopt.OnLost), limited(queue.Limits{}))
-		first := w.takesWith(a, &queue.Enforcement{Leases: true, InGroup: time.Minute})
-		w.live(time.Minute + detector.Margin)
+		first := w.takesWith(a, &queue.Enforcement{Leases: true})
+		w.live(runopt.DefaultLostAfter + detector.Margin)
 		w.takes(b)
 		w.live(time.Second + lostPause)
 		w.begins(b, id)

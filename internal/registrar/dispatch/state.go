@@ -38,26 +38,26 @@ type queueState struct {
 	// longerWaits has the new ends of the deploy waits that would end too soon after the start of this term, by run.
 	longerWaits map[identity.UUID]time.Time
 
-	keys      *keyTable        // Idempotency keys.
-	pools     *poolTable       // Which actors take which runs.
-	offers    *offerTable      // What actors have been offered.
-	prefetch  *prefetchTable   // Runs that wait at nodes.
-	batches   *batchTable      // Pauses and limits of batches.
-	parts     *partTable       // Pieces of large requests.
-	results   *resultTable     // Large results for which steps wait.
-	schedules *scheduleTable   // Runs that are queued at regular times.
-	readers   *readerTable     // Clients that wait for runs to begin or end.
-	alarms    *alarmTable      // Delays and expiries.
-	assigned  *assignmentTable // The runs that nodes have.
-	losses    *lossMonitor     // Leases and silent nodes.
-	retries   *retryTable      // Templates for the next attempts.
-	markers   *markerTable     // Cancels that forbid new runs.
-	spans     *cancelSpans
-	trees     *treeTable    // Where new runs belong.
-	waits     *waitTable    // Runs that wait for other work.
-	bulk      *bulkTable    // Changes that take several rounds.
-	timeline  *timeline     // Which commits the store has.
-	witnesses *witnessTable // Which nodes have said what they have seen.
+	keys        *keyTable        // Idempotency keys.
+	pools       *poolTable       // Which actors take which runs.
+	offers      *offerTable      // What actors have been offered.
+	prefetch    *prefetchTable   // Runs that wait at nodes.
+	batches     *batchTable      // Pauses and limits of batches.
+	parts       *partTable       // Pieces of large requests.
+	conversions *conversionTable // Requests that become arguments.
+	schedules   *scheduleTable   // Runs that are queued at regular times.
+	readers     *readerTable     // Clients that wait for runs to begin or end.
+	alarms      *alarmTable      // Delays and expiries.
+	assigned    *assignmentTable // The runs that nodes have.
+	losses      *lossMonitor     // Leases and silent nodes.
+	retries     *retryTable      // Templates for the next attempts.
+	markers     *markerTable     // Cancels that forbid new runs.
+	spans       *cancelSpans
+	trees       *treeTable    // Where new runs belong.
+	waits       *waitTable    // Runs that wait for other work.
+	bulk        *bulkTable    // Changes that take several rounds.
+	timeline    *timeline     // Which commits the store has.
+	witnesses   *witnessTable // Which nodes have said what they have seen.
 }
 
 // newQueueState returns the empty state for a new term, the period in which this registrar leads the queue. The caller
@@ -90,7 +90,7 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.trees = newTreeTable(s.round, s.ancestry, s.markers, cfg.Logger)
 	s.waits = newWaitTable(cfg, s.round, s.order, s.ancestry, s.assigned, s.markers, s.trees, s)
 	s.waits.uniques = &s.uniques
-	s.results = newResultTable(cfg, s.round, s.parts, s.waits)
+	s.conversions = newConversionTable(s.round, s.parts)
 	s.bulk = newBulkTable(s.round, s.order)
 	return s
 }
@@ -151,7 +151,7 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 		use(e.Waiting)
 	}
 	s.parts.attach(used)
-	s.results.attachParts()
+	s.conversions.attachParts()
 	return err
 }
 
@@ -195,8 +195,8 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	switch n := e.Note; n.Kind {
 	case store.NotePart:
 		s.parts.adopt(n)
-	case store.NoteResult:
-		s.results.adopt(n)
+	case store.NoteConversion:
+		s.conversions.adopt(n)
 	case store.NoteCheckpoint:
 		s.losses.adopt(n)
 	case store.NoteRetryTemplate:

@@ -337,7 +337,7 @@ func (w *world) is(want string, ids ...identity.UUID) {
 
 func (w *world) hasParts(want int) {
 	w.Helper()
-	for w.queueState.results.hasWork() { // The loop of a dispatcher would begin these rounds by itself.
+	for w.queueState.conversions.hasWork() { // The loop of a dispatcher would begin these rounds by itself.
 		w.round()
 	}
 	got := 0

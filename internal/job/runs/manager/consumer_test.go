@@ -89,7 +89,7 @@ func (d *dispatcher) exchange(x *queue.Exchange) queue.Answer {
 	if len(x.Wants) > 0 && !d.isAssigned {
 		d.isAssigned = true
 		a.Assigned = []queue.Assignment{{Run: d.run, Waiting: d.waiting, MayMismatch: d.mayMismatch}}
-		x.Wants[0].Enforces.Apply(&a.Assigned[0].Run, &d.waiting)
+		x.Wants[0].Enforces.Apply(&a.Assigned[0].Run, &d.waiting, new(d.waiting.Rules(x.Wants[0].Defaults[d.waiting.Endpoint])))
 	}
 	return a
 }
@@ -330,7 +330,7 @@ func TestTake_tellsTheHandlerOfItsOwnRetriesAndCountsNoDelayAsAWait(t *testing.T
 		due := time.Now()
 		d := w.offerSpec(job.Spec{Endpoint: "count", Arg: []byte("1000")}, func(d *dispatcher) {
 			d.run.Since, d.run.NotBefore = due.Add(-time.Hour), due
-			d.run.Retries, d.waiting.HasSpare = 3, true // The last one is only for a drain.
+			d.run.Retries, d.run.IsRepeatable = 2, true
 		})
 		d.heard()
 		r, err := w.manager.find(d.run.ID)

@@ -73,7 +73,7 @@ type Manager struct {
 	stopCause error                  // That of CancelAll.
 	stopBegan time.Time              // When Drain or CancelAll was first called.
 	argBytes  int                    // Bytes of the arguments of runs whose work has not ended.
-	heldBytes int                    // Of large results that wait for the first answer of the queue.
+	heldBytes int                    // Of the contents of unstored.
 	outputs   outputCache
 	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
 	readers   int                         // The number of readers of all runs.
@@ -207,7 +207,7 @@ func (m *Manager) serve() error {
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
 	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
-	m.working.Go(func() { m.offerResults(m.stopped) })
+	m.working.Go(func() { m.storeLater(m.stopped) })
 	m.working.Go(func() { m.tails.saveAll(exchanging) })
 	m.working.Go(func() { m.consumer.position.saveAll(exchanging, m.log) })
 	// With a state directory, report what became of the runs of earlier instances of this node.

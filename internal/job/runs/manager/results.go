@@ -27,9 +27,6 @@ const (
 	uploadTimeout = time.Minute
 )
 
-// A largeResult is a content that the history does not have yet. It does not change.
-type largeResult = queue.Content
-
 // isLarge reports whether result, which is that of r, is stored beside its record.
 func (r *run) isLarge(result []byte) bool { return len(result) > journal.MaxRecordResult && !r.private }
 
@@ -89,8 +86,6 @@ func (m *Manager) holdResult(r *run) {
 	}
 }
 
-func (*Manager) forgetResult(*run) {}
-
 // upload stores the content of r. It gives that up if nothing shows that the cluster has a store, because contents would
 // otherwise pile up.
 func (m *Manager) upload(ctx context.Context, r *run, content *queue.Content) error {
@@ -135,8 +130,8 @@ func (m *Manager) uploadAll(ctx context.Context) error {
 	return nil
 }
 
-// offerResults stores the contents for which the servers were away, until ctx is done.
-func (m *Manager) offerResults(ctx context.Context) {
+// storeLater stores the contents for which the servers were away, until ctx is done.
+func (m *Manager) storeLater(ctx context.Context) {
 	for awaitSignal(ctx, m.newResults) {
 		if m.uploadAll(ctx) != nil && sleep.For(ctx, storePause) == nil {
 			chans.Signal(m.newResults)

@@ -42,7 +42,7 @@ const (
 	NoteStreaks                           // The latest failures of functions. Registrars write it, and the dispatcher ignores it.
 	NoteCall                              // The record of a failed call.
 	NoteCancelSummary                     // One version of the summary of a cancel.
-	NoteResult                            // It names parts that are about to become pieces. It stays until it is released.
+	NoteConversion                        // It names parts that are about to become pieces. It stays until it is released.
 	NotePiece                             // A piece of a result, or of arguments, that a record has no room for.
 )
 
