@@ -297,7 +297,7 @@ func TestGuard_renewedJobOutlastsItsFirstLease(t *testing.T) {
 	}
 }
 
-func TestRunPolicy_functionOverridesPool(t *testing.T) {
+func TestRunPolicy_hasTheLeasesOfTheFunctionAndThePool(t *testing.T) {
 	t.Parallel()
 	for name, settings := range map[string]func(*testing.T) Config{
 		"Go": func(*testing.T) Config { return Config{Workers: 1}.as("worker") },
@@ -318,8 +318,8 @@ func TestRunPolicy_functionOverridesPool(t *testing.T) {
 			cfg := settings(t)
 			cfg.LostAfter = runopt.LostAfter(time.Minute)
 			s := open(t, cfg)
-			for endpoint, want := range map[string]time.Duration{"pid": time.Hour, "panic": runopt.NeverLost, "double": time.Minute} {
-				if got := s.pool.RunPolicy(endpoint); got.LostAfter != want || !got.IsEnforced {
+			for endpoint, want := range map[string]time.Duration{"pid": time.Hour, "panic": runopt.NeverLost, "double": 0} {
+				if got := s.pool.RunPolicy(endpoint); got.LostAfter != want || got.PoolLostAfter != time.Minute || !got.IsEnforced {
 					t.Errorf("RunPolicy(%q) = %+v, want %v enforced", endpoint, got, want)
 				}
 			}
