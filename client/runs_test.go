@@ -94,7 +94,7 @@ func (p path) ends(t *testing.T) {
 func (p path) refusals(t *testing.T) {
 	ctx, jobs := testkit.Soon(t), p.named("jobs")
 	wantIs(t, errOf(double.Queue(ctx, p.named("nobody"), 1, options{})), cluster.ErrNotFound)
-	wantIs(t, errOf(keyOf.Queue(ctx, jobs, cluster.None{}, options{})), cluster.ErrNoEndpoint)
+	wantIs(t, errOf(keyOf.Queue(ctx, jobs, cluster.None{}, options{DeployWait: -1})), cluster.ErrNoEndpoint)
 	wantIs(t, errOf(double.Queue(ctx, p.named(""), 1, options{})), cluster.ErrMisuse)
 	wantAs[*cluster.BadMessage](t, errOf(echo.Queue(ctx, jobs, math.NaN(), options{})), "argument")
 	large := wantAs[*cluster.TooLarge](t, errOf(raw.Queue(ctx, jobs, make([]byte, 3<<20), options{})), "pass a path")

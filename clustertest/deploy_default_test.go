@@ -22,7 +22,9 @@ type (
 // The endpoints of a later version: one has a further field, and one is new.
 var laterEndpoints = []cluster.Func[newPage, int]{"print", "fax"}
 
-func attemptNumber[T any](ctx context.Context, _ T) (int, error) { return worker.JobOf(ctx).Attempt, nil }
+func attemptNumber[T any](ctx context.Context, _ T) (int, error) {
+	return worker.JobOf(ctx).Attempt, nil
+}
 
 func oldPrinter(defaults cluster.RunOptions) []cluster.Endpoint {
 	return []cluster.Endpoint{cluster.Func[oldPage, int]("print").Serve(attemptNumber).WithDefaults(defaults)}

@@ -20,7 +20,7 @@ func TestQueue_needsANodeOnlyForTheFirstRunOfAnEndpoint(t *testing.T) {
 		// Add asks only the dispatcher.
 		_, err := runs.Starter{Node: s.front}.Add(s.Context(), &runs.Addition{ID: identity.New(), By: "ann", Actor: "shop", Spec: spec})
 		s.must(err)
-		if _, err := polish.Queue(s.Context(), s.front.Named("shop"), 0, cluster.RunOptions{}); !errors.Is(err, cluster.ErrNoEndpoint) {
+		if _, err := polish.Queue(s.Context(), s.front.Named("shop"), 0, cluster.RunOptions{DeployWait: -1}); !errors.Is(err, cluster.ErrNoEndpoint) {
 			s.Errorf("a run for a missing endpoint: %v", err)
 		}
 	})

@@ -80,7 +80,7 @@ func TestShareLimit_worksWithHundredsOfEndpointsAndSeveralOwners(t *testing.T) {
 		}
 		s.wantResult(1, runs...)
 		s.wantWork(len(runs), 8)
-		if _, err := grind.Queue(s.Context(), s.front.Named("shop"), 0, cluster.RunOptions{}); !errors.Is(err, cluster.ErrNoEndpoint) {
+		if _, err := grind.Queue(s.Context(), s.front.Named("shop"), 0, cluster.RunOptions{DeployWait: -1}); !errors.Is(err, cluster.ErrNoEndpoint) {
 			s.Errorf("an endpoint that the actor lacks gets %.200v", err)
 		}
 	})

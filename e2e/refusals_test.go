@@ -90,6 +90,9 @@ func TestLongEntrances_J3_giveTheSameOutcomeForEachRefusal(t *testing.T) {
 				continue
 			}
 			t.Run(r.name+"/"+m.name, func(t *testing.T) {
+				if m.name == "queued" && r.code == "endpoint-not-found" { // A deploy may bring it.
+					m.header += "\nX-Tandem-Deploy-Wait: 0"
+				}
 				r.checkHTTP(t, url, m)
 				r.checkCommand(t, join, m)
 				r.checkCommand(t, "--gateway="+url, m)
@@ -123,8 +126,10 @@ func postJSON(t *testing.T, url, body, header string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	name, value, _ := strings.Cut(header, ": ")
-	request.Header.Set(name, value)
+	for line := range strings.SplitSeq(header, "\n") {
+		name, value, _ := strings.Cut(line, ": ")
+		request.Header.Set(name, value)
+	}
 	request.Header.Set("Content-Type", "application/json")
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {

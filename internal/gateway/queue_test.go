@@ -69,7 +69,7 @@ func TestRuns_areQueuedFoundAndCanceledTogether(t *testing.T) {
 		w.expect(400, want, "POST /v1/actors/math/double", "1", as("alice"), header, queued)
 	}
 	w.expect(400, "only a run", "POST /v1/actors/math/double", "1", as("alice"), "X-Tandem-Label: night")
-	w.expect(404, "endpoint-not-found", "POST /v1/actors/math/none", "", as("alice"), queued)
+	w.expect(404, "endpoint-not-found", "POST /v1/actors/math/none", "", as("alice"), queued, "X-Tandem-Deploy-Wait: 0")
 	w.expect(404, "no pool of programs", "POST /v1/exec/math", "", as("alice"), queued)
 	w.expect(404, "actor-not-found", "POST /v1/actors/none/none", "", as("alice"), queued)
 	for _, query := range []string{"state=done", "since=yesterday", "batch=1", "after=1"} {
@@ -104,7 +104,7 @@ func TestRuns_keyHoldsAtEveryGateway(t *testing.T) {
 	other.serve(cfg)
 	for _, mode := range []string{queued, "Prefer: respond-async"} {
 		headers := []string{mode, "Idempotency-Key: " + mode, as("alice")}
-		w.expect(404, "endpoint-not-found", "POST /v1/actors/math/none", "", headers...) // This leaves the key free.
+		w.expect(404, "actor-not-found", "POST /v1/actors/none/none", "", headers...) // This leaves the key free.
 		var wg sync.WaitGroup
 		var paths [2]string
 		for i, through := range []*world{w, other} {

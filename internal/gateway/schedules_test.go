@@ -77,7 +77,7 @@ func TestSchedules_refuseWhatCannotRun(t *testing.T) {
 		{400, "0 9,17", "@yearly", "0 9, 17 * * *"},
 		{400, "no field for the year", "@yearly", "0 12 * * ? *"},
 		{404, "actor-not-found", "math", "nobody"},
-		{404, "endpoint-not-found", "double", "typo"},
+		{404, "endpoint-not-found", `"double"`, `"typo", "deploy_wait": "0s"`},
 		{404, "no node starts entities", "math", "entity:cart:1"},
 		{400, "names no entity", "math", "entity:cart"},
 		{400, "either", "21", `21, "args": ["a"]`},

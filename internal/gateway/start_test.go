@@ -30,7 +30,7 @@ func TestRuns_anIDStartsOneRunOfOneOwner(t *testing.T) {
 	for _, mode := range modes {
 		id := identity.New().String()
 		start := "POST /v1/actors/math/double?run=" + id
-		w.expect(404, "endpoint-not-found", "POST /v1/actors/math/none?run="+id, "", mode, as("alice"))
+		w.expect(404, "actor-not-found", "POST /v1/actors/none/none?run="+id, "", mode, as("alice"))
 		for _, through := range []*world{w, other, w} {
 			through.expect(202, id, start, "21", mode, as("alice"))
 		}

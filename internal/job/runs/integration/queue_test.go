@@ -127,13 +127,13 @@ func TestQueue_refusesAtOnce(t *testing.T) {
 				f.Errorf("%s: %v, want %v", name, err, want)
 			}
 		}
-		if _, err := f.Starter().Queue(f.as("alice"), "farm", job.Spec{Endpoint: "plow"}); !errors.Is(err, cluster.ErrNoEndpoint) {
+		if _, err := f.Starter().Queue(f.as("alice"), "farm", job.Spec{Endpoint: "plow", IsCall: true}); !errors.Is(err, cluster.ErrNoEndpoint) {
 			f.Errorf("an endpoint that the actor lacks: %v", err)
 		}
 		f.add("b")
 		time.Sleep(time.Minute)
 		bad := jobSpec(0)
-		bad.Arg = []byte(`"text"`)
+		bad.Arg, bad.DeployWait = []byte(`"text"`), -1
 		if got := f.verdict(f.submit(bad)); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, "argument") {
 			f.Errorf("a run with a wrong argument is %q", got)
 		}

@@ -395,7 +395,9 @@ func TestStored_Q10AcceptsOnlyWhatAnActorMayDo(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		try := func(name, endpoint string, want error) journal.Run {
 			f.Helper()
-			run, err := f.Starter().Queue(f.as("alice"), name, job.Spec{Endpoint: endpoint, Arg: []byte("1"), Unattended: runs.Forever})
+			spec := job.Spec{Endpoint: endpoint, Arg: []byte("1"), Unattended: runs.Forever}
+			spec.DeployWait = -1
+			run, err := f.Starter().Queue(f.as("alice"), name, spec)
 			if !errors.Is(err, want) {
 				f.Errorf("%s/%s: %v, want %v", name, endpoint, err, want)
 			}

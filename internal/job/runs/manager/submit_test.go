@@ -14,7 +14,7 @@ import (
 )
 
 func (w *world) submit(endpoint string) error {
-	request := runs.StartRequest{ID: identity.New(), Actor: w.actor.ID(), Spec: job.Spec{Endpoint: endpoint, Arg: []byte("1")}}
+	request := runs.StartRequest{ID: identity.New(), Actor: w.actor.ID(), Spec: job.Spec{Endpoint: endpoint, Arg: []byte("1"), IsCall: true}}
 	_, err := runs.QueueRun.Call(w.as("alice"), w.service(), request)
 	return err
 }
