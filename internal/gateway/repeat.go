@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
@@ -46,6 +47,13 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, format s
 	}
 	if in.Fresh && in.Key == "" { // The client has made up the id, and repeats only these very bytes.
 		return all
+	}
+	if format == tagged.FormatTags && in.mode.Policy().AtLeastOnce && in.mode.LostAfter == 0 {
+		// Python 0.7.0 has sent the preset of a function without its lease, and stores have the hashes of those requests.
+		stored := *in
+		stored.mode.Options = in.mode.Spelled(actorname.IsEntity(in.Name))
+		stored.mode.LostAfter = 0
+		all = append(all, stored.hashes(owner, query, body, format)...)
 	}
 	if in.Digest != "" {
 		all = append(all, sum("digest ", []byte(in.Digest)))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
@@ -58,6 +59,34 @@ func TestPlan_eachHeaderQueuesAndChangesTheSpecAndTheHash(t *testing.T) {
 			t.Errorf("%+v has the hash of another request", plan)
 		}
 		hashes[hash.String()] = true
+	}
+}
+
+// Stores keep the hashes of requests from clients that have sent the values of the preset.
+func TestAddTo_writesAPresetAsItsValues(t *testing.T) {
+	t.Parallel()
+	text := func(o runopt.Options, actor string) string {
+		var hash strings.Builder
+		(&Mode{Spec: job.Spec{Options: o}, Queue: true}).AddTo(&hash, actor, tagged.FormatGo)
+		return hash.String()
+	}
+	values := runopt.Options{
+		Retries: new(25), RetryOn: runopt.OnError | runopt.OnDrained | runopt.OnLost, RequeueOnDrain: new(true), LostAfter: 45 * time.Second,
+	}
+	withWait := values
+	withWait.DeployWait = time.Hour
+	for i, c := range []struct {
+		actor       string
+		now, stored runopt.Options
+	}{
+		{"pool", runopt.Options{AtLeastOnce: new(true)}, withWait},
+		{"pool", runopt.Options{AtLeastOnce: new(false)}, runopt.Options{Retries: new(0), RequeueOnDrain: new(false)}},
+		{"entity:cart:7", runopt.Options{AtLeastOnce: new(true)}, values},
+		{"entity:cart:7", runopt.Options{}, runopt.Options{Retries: new(0)}},
+	} {
+		if got, want := text(c.now, c.actor), text(c.stored, c.actor); got != want {
+			t.Errorf("case %d: got %q, want %q", i, got, want)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -23,7 +24,7 @@ func TestApply_setsOnlyTheLimitsThatTheNodeEnforces(t *testing.T) {
 		"an entry of release 0.4": {all, nil, 0, 0},
 	} {
 		run := journal.Run{LostAfter: 1, KilledAfter: 1} // Those of an earlier attempt.
-		c.enforces.Apply(&run, &queue.Waiting{Limits: c.limits})
+		c.enforces.Apply(&run, &queue.Waiting{Limits: c.limits}, new(runopt.Rules))
 		if run.LostAfter != c.lost || run.KilledAfter != c.killed {
 			t.Errorf("%s: the run is lost after %v, and killed after %v", name, run.LostAfter, run.KilledAfter)
 		}

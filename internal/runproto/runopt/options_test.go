@@ -76,21 +76,6 @@ func TestSet_takesADurationOrATimeWithItsZoneForExpires(t *testing.T) {
 	}
 }
 
-func TestUnder_takesEachOptionFromTheRunOrElseFromItsFunction(t *testing.T) {
-	t.Parallel()
-	function := runopt.Policy{Retries: 1, RetryOn: runopt.OnLost, RetryDelay: 1, Timeout: 1, DeployWait: 1, RequeueOnDrain: true}
-	run := runopt.Options{Retries: new(0), RetryOn: runopt.OnError, RetryDelay: 2, Timeout: 2, DeployWait: -1, RequeueOnDrain: new(false)}
-	if got := function.Under(runopt.Options{}); got != function {
-		t.Errorf("without options, the policy is %+v", got)
-	}
-	if got := function.Under(run); got != run.Policy() {
-		t.Errorf("with all options, the policy is %+v", got)
-	}
-	if got := (runopt.Policy{}).Under(runopt.Options{}); got != (runopt.Policy{RetryOn: runopt.OnError | runopt.OnDrained, RetryDelay: time.Second}) {
-		t.Errorf("the defaults are %+v", got)
-	}
-}
-
 // The texts of requests and schedules must carry every value that an option can have.
 func FuzzSet_isReversedByText(f *testing.F) {
 	for _, text := range []string{"lost, error,timeout,drained", "0", "7", "0s", "1.118s", "6d", "never", "false", "waiting", "open", "2030-01-31T09:00:00.5+01:00"} {

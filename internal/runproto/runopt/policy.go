@@ -66,8 +66,8 @@ type Policy struct {
 // Policy returns what o says about attempts. It brings values into range, because o may be from another node.
 func (o *Options) Policy() Policy {
 	p := Policy{RetryOn: o.RetryOn, RetryDelay: max(0, o.RetryDelay), Timeout: max(0, o.Timeout), DeployWait: o.DeployWait}
-	p.AtLeastOnce = isOn(o.AtLeastOnce)
-	if o.AtMostOnce || o.AtLeastOnce != nil && !*o.AtLeastOnce {
+	p.AtLeastOnce, p.NoRetries = isOn(o.AtLeastOnce), o.AtMostOnce
+	if o.AtLeastOnce != nil && !*o.AtLeastOnce {
 		p.NoRetries, p.NoRequeueOnDrain = true, true
 	}
 	if o.Retries != nil {

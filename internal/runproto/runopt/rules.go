@@ -71,13 +71,17 @@ func Resolve(kind Kind, run *Options, function Policy) Rules {
 	}
 	r.Retries = counted.Retries
 	isRepeatable := kind == Work && !counted.NoRetries
+	isOnce := own.NoRetries && kind != Stored07 // That overrides all that the function says about repeats.
+	if isOnce {
+		r.functionLease = 0
+	}
 	if kind == Stored07 && cmp.Or(own.RetryOn, function.RetryOn) == 0 {
 		r.RetryOn = OnError | OnDrained
 	}
 	switch {
 	case own.RequeueOnDrain, own.NoRequeueOnDrain:
 		r.RequeueOnDrain = own.RequeueOnDrain
-	case own.NoRetries && kind != Stored07:
+	case isOnce:
 		r.RequeueOnDrain = false
 	case function.RequeueOnDrain, function.NoRequeueOnDrain:
 		r.RequeueOnDrain = function.RequeueOnDrain

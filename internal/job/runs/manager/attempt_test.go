@@ -211,17 +211,26 @@ func TestSend_R16waitsForTheDecisionAboutARetry(t *testing.T) {
 	})
 }
 
-func TestSend_R16isRefusedIfALostRunIsRetried(t *testing.T) {
+func TestSend_R16tellsTheQueueFirstIfALostRunIsRepeated(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.offerAttempt(job.Spec{Endpoint: "sum", Arg: []byte("1"), Options: runopt.Options{RetryOn: runopt.OnAny}})
-		_, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte("20")}})
-		if err == nil || !strings.Contains(err.Error(), "takes no input") {
-			w.Errorf("got %v, want a refusal", err)
+		send := func(value string) error {
+			_, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte(value)}})
+			return err
 		}
+		d.change(func() { d.isAway = true })
+		if err := send("300"); err == nil || !strings.Contains(err.Error(), "has not got the input") {
+			w.Errorf("without the queue: got %v, want a refusal", err)
+		}
+		d.change(func() { d.isAway = false })
+		w.must(send("20"))
+		d.change(func() { d.isAway = true }) // Further input does not need it.
+		w.must(send("4000"))
+		d.change(func() { d.isAway = false })
 		w.must(w.Attacher().Send(w.Context(), d.run, job.Input{End: true}))
-		if _, end := w.read(d.run, runs.View{}, time.Minute); string(end.Result) != "1" {
-			w.Errorf("the sum is %s, want 1", end.Result)
+		if _, end := w.read(d.run, runs.View{}, time.Minute); string(end.Result) != "4021" {
+			w.Errorf("the sum is %s, want 4021", end.Result)
 		}
 	})
 }
