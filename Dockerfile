@@ -14,7 +14,7 @@ RUN ln /out/bin/tandem /out/bin/node && ln /out/bin/tandem /out/bin/registrar
 RUN mkdir -m 1777 /out/tmp
 
 FROM scratch
-ARG VERSION=0.7.0
+ARG VERSION=0.8.0
 ARG REVISION
 LABEL org.opencontainers.image.title="tandem" \
       org.opencontainers.image.version="$VERSION" \

@@ -7,7 +7,7 @@
 name: tandem
 
 x-tandem: &tandem
-  image: tandem:0.7.0
+  image: tandem:0.8.0
   build: ..
   restart: unless-stopped
   user: "0:0" # Root owns the volume of keys. The process has none of the other rights of root.

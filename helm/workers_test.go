@@ -77,6 +77,7 @@ func TestCommand_isOneThatTheImageHas(t *testing.T) {
 		`{}`:                                     "[/bin/tandem]",
 		`{"image":{"tag":"0.4.0"}}`:              "[/bin/tandem]", // As in its own chart, so that its pods stay.
 		`{"image":{"tag":"0.6.0"}}`:              "[/bin/tandem]",
+		`{"image":{"tag":"0.7.0"}}`:              "[/bin/tandem]",
 		`{"image":{"tag":"0.1.0"}}`:              "[/bin/node]",
 		`{"image":{"tag":"` + digest + `"}}`:     "[/bin/node]",
 		`{"image":{"repository":"x/media"}}`:     "[/bin/node]",

@@ -2,8 +2,8 @@ apiVersion: v2
 name: tandem
 description: A distributed actor cluster for Go. Registrars with an embedded NATS, and nodes that carry actors.
 type: application
-version: 0.7.0
-appVersion: "0.7.0"
+version: 0.8.0
+appVersion: "0.8.0"
 kubeVersion: ">=1.30.0-0" # for preStop.sleep
 home: https://github.com/tandem-actors/tandem
 sources:

@@ -6,10 +6,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -39,10 +39,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -67,10 +67,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -96,10 +96,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -119,10 +119,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -141,10 +141,10 @@ kind: ServiceAccount
 metadata:
   name: "tandem"
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 
@@ -156,10 +156,10 @@ kind: Service
 metadata:
   name: tandem-handover
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: handover
 spec:
@@ -180,10 +180,10 @@ kind: Service
 metadata:
   name: tandem-nodes
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
     tandem-metrics: "true"
@@ -205,10 +205,10 @@ kind: Service
 metadata:
   name: tandem-gateway
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: gateway
 spec:
@@ -230,10 +230,10 @@ kind: Service
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -255,10 +255,10 @@ kind: Service
 metadata:
   name: tandem-registrar-headless
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
     tandem-metrics: "true"
@@ -284,10 +284,10 @@ kind: Deployment
 metadata:
   name: tandem-handover
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: handover
 spec:
@@ -307,7 +307,7 @@ spec:
         app.kubernetes.io/component: handover
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
     spec:
@@ -344,7 +344,7 @@ spec:
               app.kubernetes.io/component: handover
       containers:
         - name: handover
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/registrar]
           args:
@@ -386,10 +386,10 @@ kind: Deployment
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -408,7 +408,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
         tandem-gateway: "true"
         tandem-group: default
       annotations:
@@ -449,7 +449,7 @@ spec:
               tandem-group: default
       containers:
         - name: node
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: ["/bin/tandem"]
           args:
@@ -529,10 +529,10 @@ kind: StatefulSet
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -550,7 +550,7 @@ spec:
         app.kubernetes.io/component: registrar
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state,tmp
     spec:
@@ -587,7 +587,7 @@ spec:
               app.kubernetes.io/component: registrar
       containers:
         - name: registrar
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/registrar]
           args:
@@ -674,10 +674,10 @@ metadata:
     helm.sh/hook: post-delete
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 type: Opaque
 data:
@@ -698,10 +698,10 @@ metadata:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 type: Opaque
 data:
@@ -724,10 +724,10 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: test
 spec:
@@ -760,7 +760,7 @@ spec:
         - check
         - --registrar=http://tandem-registrar-0.tandem-registrar-headless:8400
         - --timeout=10s
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
@@ -786,7 +786,7 @@ spec:
         - --realm=default
         - --timeout=10s
         - '--json="a context works across pods"'
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}

@@ -6,10 +6,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -39,10 +39,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -68,10 +68,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -98,10 +98,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -121,10 +121,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -143,10 +143,10 @@ kind: ServiceAccount
 metadata:
   name: "tandem"
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 
@@ -158,10 +158,10 @@ kind: Service
 metadata:
   name: tandem-handover
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: handover
 spec:
@@ -182,10 +182,10 @@ kind: Service
 metadata:
   name: tandem-nodes
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
     tandem-metrics: "true"
@@ -209,10 +209,10 @@ metadata:
   annotations:
     a: b
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: gateway
 spec:
@@ -234,10 +234,10 @@ kind: Service
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -259,10 +259,10 @@ kind: Service
 metadata:
   name: tandem-registrar-headless
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
     tandem-metrics: "true"
@@ -288,10 +288,10 @@ kind: Deployment
 metadata:
   name: tandem-handover
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: handover
 spec:
@@ -311,7 +311,7 @@ spec:
         app.kubernetes.io/component: handover
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
     spec:
@@ -348,7 +348,7 @@ spec:
               app.kubernetes.io/component: handover
       containers:
         - name: handover
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/registrar]
           args:
@@ -390,10 +390,10 @@ kind: Deployment
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -412,7 +412,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
         tandem-gateway: "true"
         tandem-group: default
       annotations:
@@ -453,7 +453,7 @@ spec:
               tandem-group: default
       containers:
         - name: node
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: ["/bin/tandem"]
           args:
@@ -535,10 +535,10 @@ kind: StatefulSet
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -556,7 +556,7 @@ spec:
         app.kubernetes.io/component: registrar
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state,tmp
     spec:
@@ -593,7 +593,7 @@ spec:
               app.kubernetes.io/component: registrar
       containers:
         - name: registrar
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/registrar]
           args:
@@ -679,10 +679,10 @@ metadata:
   annotations:
     c: d
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: gateway
 spec:
@@ -707,10 +707,10 @@ kind: Ingress
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -729,10 +729,10 @@ kind: HTTPRoute
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -754,10 +754,10 @@ metadata:
     helm.sh/hook: post-delete
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 type: Opaque
 data:
@@ -778,10 +778,10 @@ metadata:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 type: Opaque
 data:
@@ -804,10 +804,10 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: test
 spec:
@@ -840,7 +840,7 @@ spec:
         - check
         - --registrar=http://tandem-registrar-0.tandem-registrar-headless:8400
         - --timeout=10s
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
@@ -866,7 +866,7 @@ spec:
         - --realm=default
         - --timeout=10s
         - '--json="a context works across pods"'
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}

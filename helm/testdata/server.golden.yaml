@@ -6,10 +6,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-keys
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: keys
 spec:
@@ -29,10 +29,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -62,10 +62,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -91,10 +91,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -121,10 +121,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -144,10 +144,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -166,10 +166,10 @@ kind: ServiceAccount
 metadata:
   name: tandem-keys
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: keys
 automountServiceAccountToken: false
@@ -181,10 +181,10 @@ kind: ServiceAccount
 metadata:
   name: "tandem"
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 
@@ -195,10 +195,10 @@ kind: Role
 metadata:
   name: tandem-keys
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: keys
 rules:
@@ -212,10 +212,10 @@ kind: RoleBinding
 metadata:
   name: tandem-keys
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: keys
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tandem-keys}
@@ -229,10 +229,10 @@ kind: Service
 metadata:
   name: tandem-nodes
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
     tandem-metrics: "true"
@@ -254,10 +254,10 @@ kind: Service
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -278,10 +278,10 @@ kind: Service
 metadata:
   name: tandem-registrar-headless
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
     tandem-metrics: "true"
@@ -306,10 +306,10 @@ kind: Service
 metadata:
   name: tandem-server
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -329,10 +329,10 @@ kind: Deployment
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -351,7 +351,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
         tandem-gateway: "false"
         tandem-group: default
       annotations:
@@ -475,10 +475,10 @@ kind: StatefulSet
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -496,7 +496,7 @@ spec:
         app.kubernetes.io/component: registrar
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state,tmp
     spec:
@@ -533,7 +533,7 @@ spec:
               app.kubernetes.io/component: registrar
       containers:
         - name: registrar
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/tandem]
           args:
@@ -642,10 +642,10 @@ metadata:
     argocd.argoproj.io/hook: Sync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: keys
 spec:
@@ -657,7 +657,7 @@ spec:
         app.kubernetes.io/component: keys
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
         kuma.io/sidecar-injection: disabled
         sidecar.istio.io/inject: "false"
       annotations:
@@ -678,12 +678,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: keys
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/registrar, keys, show, /etc/tandem/keys]
           env:
             - name: TANDEM_KEYS_SECRET # The command creates this Secret if the directory has no keys.
-              value: "{\"account\":\"/var/run/secrets/kubernetes.io/serviceaccount\",\"metadata\":{\"labels\":{\"app.kubernetes.io/managed-by\":\"Helm\",\"app.kubernetes.io/name\":\"tandem\",\"app.kubernetes.io/version\":\"0.7.0\",\"helm.sh/chart\":\"tandem-0.7.0\"},\"name\":\"tandem-keys\"},\"servers\":\"tandem-registrar\"}"
+              value: "{\"account\":\"/var/run/secrets/kubernetes.io/serviceaccount\",\"metadata\":{\"labels\":{\"app.kubernetes.io/managed-by\":\"Helm\",\"app.kubernetes.io/name\":\"tandem\",\"app.kubernetes.io/version\":\"0.8.0\",\"helm.sh/chart\":\"tandem-0.8.0\"},\"name\":\"tandem-keys\"},\"servers\":\"tandem-registrar\"}"
           volumeMounts:
             - {name: keys, mountPath: /etc/tandem/keys, readOnly: true}
             - {name: tmp, mountPath: /tmp}
@@ -718,10 +718,10 @@ metadata:
     nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
     nginx.ingress.kubernetes.io/proxy-send-timeout: "3600"
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -741,10 +741,10 @@ kind: HTTPRoute
 metadata:
   name: tandem-server
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -764,8 +764,8 @@ metadata:
     app.kubernetes.io/instance: tandem
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: tandem
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: tandem-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: tandem-0.8.0
 spec:
   selector:
     matchLabels:
@@ -800,10 +800,10 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: test
 spec:
@@ -837,7 +837,7 @@ spec:
         - check
         - --registrar=https://tandem-registrar-0.tandem-registrar-headless:8400,https://tandem-registrar-1.tandem-registrar-headless:8400,https://tandem-registrar-2.tandem-registrar-headless:8400
         - --timeout=10s
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
@@ -864,7 +864,7 @@ spec:
         - --realm=default
         - --timeout=10s
         - '--json="a context works across pods"'
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}

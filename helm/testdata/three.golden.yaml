@@ -6,10 +6,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -39,10 +39,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -68,10 +68,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -98,10 +98,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -121,10 +121,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -143,10 +143,10 @@ kind: ServiceAccount
 metadata:
   name: "tandem"
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 
@@ -158,10 +158,10 @@ kind: Service
 metadata:
   name: tandem-nodes
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
     tandem-metrics: "true"
@@ -183,10 +183,10 @@ kind: Service
 metadata:
   name: tandem-gateway
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: gateway
 spec:
@@ -208,10 +208,10 @@ kind: Service
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -232,10 +232,10 @@ kind: Service
 metadata:
   name: tandem-registrar-headless
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
     tandem-metrics: "true"
@@ -260,10 +260,10 @@ kind: Deployment
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -282,7 +282,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
         tandem-gateway: "true"
         tandem-group: default
       annotations:
@@ -323,7 +323,7 @@ spec:
               tandem-group: default
       containers:
         - name: node
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: ["/bin/tandem"]
           args:
@@ -403,10 +403,10 @@ kind: StatefulSet
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -424,7 +424,7 @@ spec:
         app.kubernetes.io/component: registrar
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state,tmp
     spec:
@@ -461,7 +461,7 @@ spec:
               app.kubernetes.io/component: registrar
       containers:
         - name: registrar
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/registrar]
           args:
@@ -559,8 +559,8 @@ metadata:
     app.kubernetes.io/instance: tandem
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: tandem
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: tandem-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: tandem-0.8.0
     release: prometheus
 spec:
   selector:
@@ -584,10 +584,10 @@ metadata:
     helm.sh/hook: post-delete
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 type: Opaque
 data:
@@ -608,10 +608,10 @@ metadata:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 type: Opaque
 data:
@@ -634,10 +634,10 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: test
 spec:
@@ -670,7 +670,7 @@ spec:
         - check
         - --registrar=http://tandem-registrar-0.tandem-registrar-headless:8400,http://tandem-registrar-1.tandem-registrar-headless:8400,http://tandem-registrar-2.tandem-registrar-headless:8400
         - --timeout=10s
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
@@ -696,7 +696,7 @@ spec:
         - --realm=default
         - --timeout=10s
         - '--json="a context works across pods"'
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}

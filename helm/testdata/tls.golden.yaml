@@ -6,10 +6,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -39,10 +39,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -68,10 +68,10 @@ kind: NetworkPolicy
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -98,10 +98,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -121,10 +121,10 @@ kind: PodDisruptionBudget
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -143,10 +143,10 @@ kind: ServiceAccount
 metadata:
   name: "tandem"
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 
@@ -158,10 +158,10 @@ kind: Service
 metadata:
   name: tandem-handover
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: handover
 spec:
@@ -182,10 +182,10 @@ kind: Service
 metadata:
   name: tandem-nodes
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
     tandem-metrics: "true"
@@ -207,10 +207,10 @@ kind: Service
 metadata:
   name: tandem-gateway
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: gateway
 spec:
@@ -232,10 +232,10 @@ kind: Service
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -257,10 +257,10 @@ kind: Service
 metadata:
   name: tandem-registrar-headless
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
     tandem-metrics: "true"
@@ -286,10 +286,10 @@ kind: Deployment
 metadata:
   name: tandem-handover
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: handover
 spec:
@@ -309,7 +309,7 @@ spec:
         app.kubernetes.io/component: handover
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
     spec:
@@ -346,7 +346,7 @@ spec:
               app.kubernetes.io/component: handover
       containers:
         - name: handover
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/registrar]
           args:
@@ -388,10 +388,10 @@ kind: Deployment
 metadata:
   name: tandem-node
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -410,7 +410,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
         tandem-gateway: "true"
         tandem-group: default
       annotations:
@@ -451,7 +451,7 @@ spec:
               tandem-group: default
       containers:
         - name: node
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: ["/bin/tandem"]
           args:
@@ -538,10 +538,10 @@ kind: StatefulSet
 metadata:
   name: tandem-registrar
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: registrar
 spec:
@@ -559,7 +559,7 @@ spec:
         app.kubernetes.io/component: registrar
         app.kubernetes.io/instance: tandem
         app.kubernetes.io/name: tandem
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: state,tmp
     spec:
@@ -596,7 +596,7 @@ spec:
               app.kubernetes.io/component: registrar
       containers:
         - name: registrar
-          image: "ghcr.io/tandem-actors/tandem:0.7.0"
+          image: "ghcr.io/tandem-actors/tandem:0.8.0"
           imagePullPolicy: IfNotPresent
           command: [/bin/registrar]
           args:
@@ -688,10 +688,10 @@ kind: Certificate
 metadata:
   name: tandem
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   secretName: tandem-tls
@@ -719,8 +719,8 @@ metadata:
     app.kubernetes.io/instance: tandem
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: tandem
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: tandem-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: tandem-0.8.0
 spec:
   selector:
     matchLabels:
@@ -744,10 +744,10 @@ metadata:
     helm.sh/hook: post-delete
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 type: Opaque
 data:
@@ -768,10 +768,10 @@ metadata:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
 type: Opaque
 data:
@@ -794,10 +794,10 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
   labels:
-    helm.sh/chart: tandem-0.7.0
+    helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
     app.kubernetes.io/instance: "tandem"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: test
 spec:
@@ -836,7 +836,7 @@ spec:
         - check
         - --registrar=https://tandem-registrar-0.tandem-registrar-headless:8400
         - --timeout=10s
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}
@@ -863,7 +863,7 @@ spec:
         - --realm=default
         - --timeout=10s
         - '--json="a context works across pods"'
-      image: "ghcr.io/tandem-actors/tandem:0.7.0"
+      image: "ghcr.io/tandem-actors/tandem:0.8.0"
       imagePullPolicy: IfNotPresent
       env:
         - {name: TANDEM_CLUSTER, value: "nats://tandem-registrar:4222"}

@@ -104,7 +104,7 @@ All charts and images before 0.4.0 call themselves 0.1.0. */}}
 {{- $next := include "tandem.image" (list $root nil) -}}
 {{- $hasOldChart := dig "metadata" "labels" "helm.sh/chart" "" $set | regexMatch "^tandem-0[.][1-5][.]" -}}
 {{- $hasOldImage := regexMatch "/tandem-actors/tandem:0[.][1-5][.][0-9]+$" $running -}}
-{{- $hasRecentImage := or (hasSuffix "tandem:0.6.0" $running) (hasSuffix (printf "tandem:%s" $root.Chart.AppVersion) $running) -}}
+{{- $hasRecentImage := or (regexMatch "tandem:0[.][67][.]0$" $running) (hasSuffix (printf "tandem:%s" $root.Chart.AppVersion) $running) -}}
 {{- $isOld := or $hasOldImage (and $hasOldChart (not $hasRecentImage)) -}}
 {{- $mixes := or (eq $next $running) (hasSuffix "tandem:0.4.0" $next) -}}
 {{- if and $isOld (not $mixes) (gt (int $set.spec.replicas) 0) }}

@@ -83,13 +83,13 @@ labels:
 {{- if include "tandem.image" . | regexMatch "(^|/)tandem:0[.]([0-3][.][0-9]+|4[.]0)$" }}true{{ end }}
 {{- end }}
 
-{{/* The command of a group's nodes as JSON: (list $ group). Only the Tandem images of this version, and of 0.4.0 to 0.6.0, certainly have
+{{/* The command of a group's nodes as JSON: (list $ group). Only the Tandem images of this version, and of 0.4.0 to 0.7.0, certainly have
 tandem. Those of earlier versions, and images that were made from them, have /bin/node. An image with apps is newer than those. */}}
 {{- define "tandem.command" -}}
 {{- $root := first . -}}
 {{- $group := last . -}}
 {{- $image := printf "/%s" (include "tandem.image" (list $root $group.image)) -}}
-{{- $isRecent := or (hasSuffix (printf "/tandem:%s" $root.Chart.AppVersion) $image) (regexMatch "/tandem:0[.][4-6][.]0$" $image) -}}
+{{- $isRecent := or (hasSuffix (printf "/tandem:%s" $root.Chart.AppVersion) $image) (regexMatch "/tandem:0[.][4-7][.]0$" $image) -}}
 {{- $hasTandem := and (not (default dict $group.image).repository) $isRecent -}}
 {{- default (list (ternary "/bin/tandem" "/bin/node" (or $hasTandem (not (empty $group.apps))))) $group.command | toJson }}
 {{- end }}

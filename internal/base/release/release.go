@@ -12,7 +12,7 @@ import (
 
 // Version is the version of this source. The Makefile reads it here. Files that must repeat it are listed in
 // tools/checks/version_test.go.
-const Version = "0.7.0"
+const Version = "0.8.0"
 
 // Describe returns the version that another process has reported, for people. Releases before 0.4.0 neither report a
 // version nor pass one on.
