@@ -115,7 +115,7 @@ func TestWork_Q14WithoutALeaseIsNotRepeatedForMereSilence(t *testing.T) {
 		a, id := w.join("a", "job"), w.add(ofKind(runopt.Work))
 		w.begins(a, id)
 		w.silence(a)
-		w.pass(detector.MaxSilence + time.Hour)
+		w.queueState.detector.Resume(detector.Checkpoint{Silent: map[identity.UUID]time.Duration{a.Node.UUID: detector.MaxSilence}})
 		w.live(time.Minute)
 		w.is(journal.RunLost, id)
 	})
