@@ -8,8 +8,12 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/errtree"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
+
+// maxMessage is how much of an error's text is sent. A frame that is too long would lose all of it, and its hints.
+const maxMessage = 256 << 10
 
 // run runs the job and sends its last frame, even if e panics or calls runtime.Goexit.
 func (j *Job) run(e Endpoint, call *Frame, signals *signalWatch) {
@@ -23,7 +27,7 @@ func (j *Job) run(e Endpoint, call *Frame, signals *signalWatch) {
 	isDone := false
 	defer func() {
 		if r := recover(); r != nil {
-			end.Message, end.Trace = fmt.Sprint(r), string(debug.Stack())
+			end.Message, end.Trace = fmt.Sprintf("%.*s", maxMessage, fmt.Sprint(r)), string(debug.Stack())
 		}
 		if err := j.writeEnd(ctx, end, isDone); err != nil { // The node is gone, or the result is too long.
 			_ = j.writeEnd(ctx, j.failure(err), isDone)
@@ -31,6 +35,9 @@ func (j *Job) run(e Endpoint, call *Frame, signals *signalWatch) {
 		j.cancel(nil)
 	}()
 	ret, err := e.run(ctx, j, call)
+	if !errtree.IsFinite(err) {
+		err = fmt.Errorf("what the error of type %T wraps has no end", err)
+	}
 	if f := j.unsuccessfulEnd(ctx, err, signals.check()); f != nil {
 		end = f
 		return
@@ -86,7 +93,7 @@ func (j *Job) writeEnd(ctx context.Context, end *Frame, isDone bool) error {
 // ErrorType of err returns, as in OpenTelemetry. Without that method, it is the Go type of
 // err, without the wrappers of fmt.Errorf and of this package.
 func (j *Job) failure(err error) *Frame {
-	f := &Frame{Kind: KindError, ID: j.id, Message: err.Error()}
+	f := &Frame{Kind: KindError, ID: j.id, Message: errtree.Head(err, maxMessage)}
 	if bad, ok := errors.AsType[*badRequest](err); ok {
 		f.Code, f.Mismatch = CodeBadRequest, bad.mismatchOf == j
 	}
