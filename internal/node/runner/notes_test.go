@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/job/runs/succession"
 )
 
 func TestNotes_haveADefaultForEachClusterAndName(t *testing.T) {
@@ -74,6 +76,32 @@ func TestNotes_areTemporaryOnlyInATempDir(t *testing.T) {
 		cfg, err := (&Config{Runs: Runs{Notes: where}}).notesConfig()
 		if err != nil || cfg.IsTemporary != want || cfg.Cluster != "" {
 			t.Errorf("%+v: got %+v, %v", where, cfg, err)
+		}
+	}
+}
+
+func TestNotes_keepEndsOnlyOnALastingDisk(t *testing.T) {
+	for name, tt := range map[string]struct {
+		notes   Notes
+		volume  string
+		hasNone bool
+		want    bool
+	}{
+		"a state directory":             {notes: Notes{ClusterDir: "dir"}, volume: "volume", want: true},
+		"the home directory":            {want: true},
+		"a cluster that stores nothing": {notes: Notes{IsOff: true}, hasNone: true, want: true},
+		"a copy without state":          {notes: Notes{Root: "memory"}},
+		"the volume of a pod":           {volume: "volume"},
+		"no place for notes":            {hasNone: true},
+	} {
+		t.Setenv(notesVar, tt.volume)
+		n := new(Node)
+		n.cfg.Notes = tt.notes
+		if !tt.hasNone {
+			n.successor = new(succession.Successor)
+		}
+		if got := n.keepsEnds(); got != tt.want {
+			t.Errorf("with %s, keepsEnds() = %v", name, got)
 		}
 	}
 }
