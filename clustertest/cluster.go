@@ -49,7 +49,7 @@ func Test(t *testing.T, o Options, f func(t *testing.T, c *Cluster)) {
 //     has, the test fails.
 //   - It closes the nodes, the last one first, and then the registrar. If the Close of
 //     a node returns an error, the test fails. A [*cluster.EndError] is only logged, because
-//     the test may have closed what its actors save to.
+//     the test may have closed what its actors save to. So are the runs that the close has ended.
 //
 // Killed nodes cannot fail the test. A failed test logs its seed and how many messages
 // faults have hit.

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/transport"
@@ -217,7 +218,7 @@ func (c *Cluster) close() {
 	for _, m := range slices.Backward(nodes) {
 		err := m.node.Close()
 		m.manager.Wait()
-		if _, isEnd := err.(*cluster.EndError); isEnd { //nolint:errorlint // An error that is joined with it fails the test.
+		if isPartOfStop(err) {
 			c.t.Logf("clustertest: close node %v: %v", m.node.ID(), err)
 		} else if err != nil {
 			c.t.Errorf("clustertest: close node %v: %v", m.node.ID(), err)
@@ -273,4 +274,15 @@ func (c *Cluster) settle(nodes []*member) {
 			c.t.Errorf("clustertest: node %v still holds %d contexts and runs %d tasks", m.node.ID(), s.Contexts, s.Tasks+s.Strays)
 		}
 	}
+}
+
+// isPartOfStop reports whether err, from the close of a node, only tells what the stop has cost. A test may intend that.
+func isPartOfStop(err error) bool {
+	switch e := err.(type) { //nolint:errorlint // Any other error that is joined with these fails the test.
+	case *cluster.EndError, *engine.LossError:
+		return true
+	case interface{ Unwrap() []error }:
+		return !slices.ContainsFunc(e.Unwrap(), func(part error) bool { return !isPartOfStop(part) })
+	}
+	return false
 }

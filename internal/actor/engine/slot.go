@@ -369,6 +369,7 @@ func (c *runContext) end(err error) {
 		}
 		s.report.HasEnded, s.report.Took = true, time.Since(c.began)
 		s.report.SetFacts(facts, stop)
+		s.noteLoss(&facts)
 		s.stopLease()
 		s.table.leave(s)
 		s.table.readmit(s.attempt)

@@ -138,6 +138,8 @@ type SlotTable struct {
 	claimed map[identity.UUID]*Slot // The open slots whose calls have arrived, by run.
 
 	excluded map[exclusion]bool // Those of the handlers that run.
+
+	stopped LossError
 }
 
 // A callKey identifies the call of a run.

@@ -93,6 +93,8 @@ type Attempt struct {
 	MayMove, IsStrict bool
 	// No handler begins while another on its node has the same Run, or the same Owner and the same Unique or Group.
 	Owner, Unique, Group string
+	// IsFromAfar says that the manager is on another node than the actor, and IsLast that a drain ends the run for good.
+	IsFromAfar, IsLast bool
 	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.
 	Timeout time.Duration
 	// Due is since when the run has waited. It is not sent, because older nodes would refuse it.

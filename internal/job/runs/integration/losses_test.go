@@ -1,10 +1,12 @@
 package integration_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 )
 
@@ -48,6 +50,30 @@ func TestLosses_nameWhatAStopHasCost(t *testing.T) {
 					f.Errorf("the error %q lacks %q or the run %v", err, tt.want, run.ID)
 				}
 			})
+		})
+	}
+}
+
+func TestLosses_areNamedByAnActorsNodeWithoutAManager(t *testing.T) {
+	t.Parallel()
+	for _, isRequeued := range []bool{false, true} {
+		inFarm(t, manager.Limits{}, func(f *farm) {
+			f.add("a")
+			host, begun := f.cluster.Node("host"), make(chan struct{}, 1)
+			_, err := host.Spawn(f.Context(), "naps", cluster.Func[int, int]("job").Serve(func(ctx context.Context, n int) (int, error) {
+				begun <- struct{}{}
+				return n, pause(ctx, time.Hour)
+			}))
+			f.cluster.check(err)
+			spec := jobSpec(1)
+			spec.RequeueOnDrain = new(isRequeued)
+			run, err := f.Starter().Queue(f.as("alice"), "naps", spec)
+			f.cluster.check(err)
+			<-begun
+			if err := host.Close(); (err == nil) != isRequeued || err != nil && !strings.Contains(err.Error(), run.ID.String()) {
+				f.Errorf("with requeue_on_drain=%v, Close returns %v", isRequeued, err)
+			}
+			f.cluster.Kill(host) // The network would take that error for a failure.
 		})
 	}
 }

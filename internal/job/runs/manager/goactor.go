@@ -94,7 +94,9 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 		}
 	}
 	f := &follower{m: m, r: r, spec: spec}
-	s.Bind(m.goAttempt(r, spec), f)
+	bound := m.goAttempt(r, spec)
+	bound.IsFromAfar, bound.IsLast = p.ID().Node != m.node.ID().Node, !r.repeatsDrain
+	s.Bind(bound, f)
 	if err := s.Await(r.ctx); err != nil {
 		s.Finish(r.ctx) // It does not wait: the slot is revoked, its stream has ended, or the run is canceled.
 		return refused(err)

@@ -106,10 +106,10 @@ func (m *Manager) Losses() (l Losses) {
 func (m *Manager) hasEndedForGood(r *run) bool {
 	end := &r.Run
 	if r.undecidedEnd != nil {
-		if !r.noRetry {
+		end = &r.undecidedEnd.Run
+		if !r.noRetry && (r.repeatsDrain || !end.Drained) {
 			return false
 		}
-		end = &r.undecidedEnd.Run
 	}
 	switch {
 	case r.isCanceled, end.Ended.Before(m.stopBegan):
