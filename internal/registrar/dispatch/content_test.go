@@ -47,7 +47,8 @@ var largeText = strings.Repeat("x", roundWritten)
 func (w *world) withRequest(spec job.Spec) option {
 	return func(a *queue.Add) {
 		full := (&runs.Addition{ID: a.Record.Run.ID, By: "alice", Actor: "farm", Spec: spec}).Inline(w.Context())
-		a.Record, a.Waiting.Request, a.Waiting.Size = full.Record, nil, full.Waiting.Size
+		a.Record = full.Record
+		a.Waiting.Request, a.Waiting.Size = nil, full.Waiting.Size
 		for _, p := range (&queue.Content{Data: full.Waiting.Request}).Pieces(identity.UUID{}) {
 			part := &queue.Part{ID: identity.New(), Data: p.Content.Data}
 			w.expect(0, part)

@@ -97,35 +97,17 @@ func (rt *retryTable) adopt(n *store.Note) {
 }
 
 // remove deletes the stored copy of a run from which its next attempt would be made, if any, and frees the room
-// reserved for the retry. A large request is stored in separate parts; remove returns their ids, and leaves the parts
-// to the caller.
-func (rt *retryTable) remove(run identity.UUID) (parts []identity.UUID) {
+// reserved for the retry. It leaves the parts of a large request to the caller.
+func (rt *retryTable) remove(run identity.UUID) {
 	t := rt.templates[run]
 	if t == nil {
-		return nil
+		return
 	}
 	if t.note != nil {
 		rt.round.deleteNote(t.note)
 	}
 	delete(rt.templates, run)
 	rt.reserved -= t.cost()
-	// Release 0.5.0 has stored some templates without a request.
-	if w := t.request(); w != nil {
-		return w.Parts
-	}
-	return nil
-}
-
-// expire removes the copies of runs that were stored for a retry, if no node has these runs any more. Such runs ended
-// during a change of the leader. It reports whether any had a large request, whose separately stored parts the caller
-// must then clean up.
-func (rt *retryTable) expire() (hasLeftParts bool) {
-	for id := range rt.templates {
-		if !rt.assigned.has(id) && len(rt.remove(id)) > 0 {
-			hasLeftParts = true
-		}
-	}
-	return hasLeftParts
 }
 
 // prepareAttempt sets the retries, the timeout and the lease of the run e, which goes to the actor that asked for work

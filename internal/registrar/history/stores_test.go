@@ -306,6 +306,9 @@ func TestStore_backsUpEachKindOfEntry(t *testing.T) {
 		entries := []*store.Entry{
 			waiting,
 			{Note: &store.Note{ID: identity.New(), Kind: store.NotePart, Data: []byte("part")}},
+			{Note: &store.Note{
+				ID: identity.New(), Kind: store.NotePiece, Expiry: store.ExpiresAsContent, Data: []byte("piece"), ResultOf: &store.Lineage{Run: waiting.ID()},
+			}},
 			{Claim: &journal.Claim{Key: journal.Hash{1}, Attempt: identity.New(), Run: waiting.ID()}, Released: true},
 			{Cancel: &journal.KeptCancel{ID: identity.New(), Node: nodeA, Run: waiting.ID()}},
 			{Event: &journal.Event{Kind: journal.ProcessStep, Time: time.Now().Truncate(time.Second), Wave: identity.New()}, Node: nodeA},

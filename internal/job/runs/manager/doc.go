@@ -50,7 +50,7 @@
 // The node of any other actor grants each slot over a stream (slot.go).
 // overdue.go waits for a handler that ignores its stop.
 // entity.go finds or starts the entity of a queued run. mismatch.go returns a run that needs other code.
-// snooze.go prepares a run whose job wants to run again later. results.go saves the large results for which steps wait.
+// snooze.go prepares a run whose job wants to run again later. results.go stores large results and arguments.
 //
 // Five parts change together with the state of a run, and so share the manager's lock:
 //

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
@@ -96,13 +95,9 @@ func (rows *neededRows) spare(usages []*usage) {
 	}
 }
 
-// countNeeded updates what [Store.Needed] returns, if that is due. Any registrar may become the dispatcher, so each counts.
+// countNeeded updates what [Store.Needed] returns. Any registrar may become the dispatcher, so each counts.
 // A history that is half empty refuses no run, and needs no count.
 func (s *Store) countNeeded(ctx context.Context) error {
-	begun := time.Now()
-	if begun.Before(s.countNeededAt) {
-		return nil
-	}
 	var size int64
 	if err := s.background.Query(ctx, `SELECT bytes FROM tandem_meta`).Scan(&size); err != nil {
 		return err
@@ -118,7 +113,6 @@ func (s *Store) countNeeded(ctx context.Context) error {
 		}
 	}
 	s.needed.Store(&needed)
-	s.countNeededAt = time.Now().Add(pauseRatio * time.Since(begun))
 	return nil
 }
 

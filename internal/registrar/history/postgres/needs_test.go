@@ -27,7 +27,8 @@ func withResult(change func(*journal.Run)) []*store.Entry {
 func TestPrune_P6_keepsWhatOpenStepsNeed(t *testing.T) {
 	t.Parallel()
 	s, url := openUnpruned(t, Config{Size: 400 << 10, Age: time.Hour})
-	single, member, batch, root := identity.New(), identity.New(), identity.New(), identity.New()
+	single, member := identity.New(), identity.New()
+	batch, root := identity.New(), identity.New()
 	list := []identity.UUID{single, member}
 	needed := []*store.Entry{{Note: &store.Note{
 		ID: queue.ListRecordID(runopt.ListID(list), "alice"), Kind: store.NoteAttempt, Owner: "alice", Data: queue.Marshal(queue.ListRecord(list, "alice")),
@@ -78,4 +79,8 @@ func TestPrune_P6_keepsWhatOpenStepsNeed(t *testing.T) {
 	}
 	pgtest.Exec(t, url, age)
 	want("after the steps", false)
+	check(t, s.countNeeded(t.Context()))
+	if spared := s.Needed().Sum(); spared > 0 {
+		t.Errorf("after the steps, the history spares %d bytes", spared)
+	}
 }

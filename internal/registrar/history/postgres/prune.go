@@ -47,13 +47,19 @@ type usage struct {
 // skips rounds while the database is down, and shows each result in the status. It also notes what holds up
 // the build of an index.
 func (s *Store) keepPruning() {
+	var countAt time.Time
 	for sleep.For(s.life, pruneEvery) == nil {
 		if s.checkUsable(s.life) != nil {
 			continue
 		}
 		s.noteIndexWait(s.life)
 		ctx, stop := context.WithTimeout(s.life, maintenanceTimeout)
-		s.recordProblem(&s.health.pruneErr, errors.Join(s.pruneIfDue(ctx), s.countNeeded(ctx)))
+		err := s.pruneIfDue(ctx)
+		if begun := time.Now(); !begun.Before(countAt) {
+			err = errors.Join(err, s.countNeeded(ctx))
+			countAt = time.Now().Add(pauseRatio * time.Since(begun))
+		}
+		s.recordProblem(&s.health.pruneErr, err)
 		stop()
 	}
 }

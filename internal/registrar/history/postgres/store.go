@@ -62,9 +62,8 @@ type Store struct {
 	health     health
 	seen       memory
 
-	evictedCalls  atomic.Uint64
-	needed        atomic.Pointer[store.NeededBytes]
-	countNeededAt time.Time // It belongs to keepPruning.
+	evictedCalls atomic.Uint64
+	needed       atomic.Pointer[store.NeededBytes]
 
 	// These belong to the writer, and describe its last round.
 	isDurable bool  // It has ended with all on the standbys.

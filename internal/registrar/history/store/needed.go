@@ -25,7 +25,8 @@ type needsCache struct {
 
 // isNeeded reports whether an open step needs e. With very many steps, a new one counts only after some seconds.
 func (t *txn) isNeeded(e *item) bool {
-	if c := t.cachedNeeds; t.needs == nil {
+	if t.needs == nil {
+		c := t.cachedNeeds
 		if begun := time.Now(); !begun.Before(c.until) {
 			c.needs = t.findNeeds()
 			c.until = time.Now().Add(pauseRatio * time.Since(begun))

@@ -21,7 +21,8 @@ func pieceOf(run *Entry) *Entry {
 
 // stepAfter returns a step of that kind which needs the result of run, and the notes that connect them.
 func stepAfter(kind string, run *Entry) (step *Entry, notes []*Entry) {
-	step, other, r := waiting(10), idAt(time.Now()), &run.Record.Run
+	step = waiting(10)
+	other, r := idAt(time.Now()), &run.Record.Run
 	step.Record.Run.After, step.Waiting.Plan = other, &queue.Plan{}
 	add := func(id identity.UUID, data []byte) {
 		notes = append(notes, &Entry{Note: &Note{ID: id, Kind: NoteSize, Owner: "alice", Data: data}})
@@ -59,7 +60,8 @@ func TestStore_S26_keepsWhatAnOpenStepNeeds(t *testing.T) {
 	for _, kind := range []string{"run", "list", "batch", "tree", "shared", "begun"} {
 		t.Run(kind, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				s, run, unneeded := open(t, Config{Size: small, Age: time.Hour}), ended("alice", 10<<10), ended("alice", 10)
+				s := open(t, Config{Size: small, Age: time.Hour})
+				run, unneeded := ended("alice", 10<<10), ended("alice", 10)
 				step, notes := stepAfter(kind, run)
 				notes = append(notes, pieceOf(run))
 				mustWrite(t, s, append(notes, run, unneeded, step)...)
