@@ -100,6 +100,7 @@ func (j *Job) failure(err error) *Frame {
 	if hint, ok := errors.AsType[*retryHint](err); ok {
 		f.NoRetry, f.RetryMS = hint.isFinal, hint.delayMS
 	}
+	f.Interrupted = isInterruption(err)
 	if s, ok := errors.AsType[*attempt.Snooze](err); ok {
 		f.Snooze, f.RetryMS = true, s.Delay.Milliseconds()
 	}
@@ -114,4 +115,12 @@ func (j *Job) failure(err error) *Frame {
 		}
 	}
 	return f
+}
+
+// isInterruption reports whether err says that work which the job has called was lost, or was canceled although nobody had
+// asked for that.
+func isInterruption(err error) bool {
+	var typed interface{ ErrorType() string }
+	var indirect interface{ Interrupted() }
+	return errors.As(err, &indirect) || errors.As(err, &typed) && typed.ErrorType() == "link_lost"
 }

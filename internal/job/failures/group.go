@@ -119,7 +119,7 @@ func groupOf(f *FailedRun, r Reader) Group {
 		g.Retried++
 	case f.Call:
 		g.Calls++
-	case r.reads(f.By):
+	case r.reads(f.By) && !f.isCanceled():
 		g.Retryable++
 	}
 	g.Open = g.Count - g.Attempts - g.Retried
@@ -168,6 +168,9 @@ func (s *grouping) largest() (listed []*Group, others int) {
 }
 
 func (f *FailedRun) isRetried() bool { return f.RetriedAs != identity.UUID{} }
+
+// isCanceled reports whether somebody has canceled the run before or just after it timed out or was lost.
+func (f *FailedRun) isCanceled() bool { return f.Canceller.Name != "" }
 
 // recordID returns the id under which the history keeps the details of f.
 func (f *FailedRun) recordID() identity.UUID {

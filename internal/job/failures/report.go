@@ -112,7 +112,7 @@ type Group struct {
 	Calls     int         `json:"calls" doc:"Failed calls. Only their callers can repeat them."`
 	Attempts  int         `json:"attempts" doc:"Attempts after which the queue tried the run again."`
 	Retried   int         `json:"retried" doc:"Runs that another run repeats."`
-	Retryable int         `json:"retryable" doc:"Open runs that the client has the right to retry."`
+	Retryable int         `json:"retryable" doc:"Open runs that nobody has canceled, and that the client has the right to retry."`
 	First     time.Time   `json:"first"`
 	Last      time.Time   `json:"last"`
 	Runs      []FailedRun `json:"runs" doc:"The newest examples."`

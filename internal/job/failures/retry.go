@@ -89,8 +89,7 @@ func (s *Source) openRuns(q Query, before identity.UUID) (a answer) {
 	}
 	page, next, _ := x.page(s.Store.Scan, runs.CallStates, before)
 	failed := slices.DeleteFunc(failuresIn(page, x.retries(page)), func(f FailedRun) bool {
-		isCanceled := f.Canceller.Name != "" // It has timed out or was lost, but somebody no longer wanted it.
-		return f.isAttempt || isCanceled || !matches(q.Machine, f.Actor.Node.Name)
+		return f.isAttempt || f.isCanceled() || !matches(q.Machine, f.Actor.Node.Name)
 	})
 	x.withCauses(failed, func(f *FailedRun, c Cause) {
 		if k, _ := keyOf(&f.Run, c); !k.isIn(q.Group) {

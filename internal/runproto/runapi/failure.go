@@ -114,6 +114,9 @@ func (f *Failure) err(r *Request) error {
 		if f.Text != "" && f.Text != c.Reason() { // That is the text for a cancel without a cause.
 			c.Cause = errors.New(f.Text)
 		}
+		if f.IsIndirect {
+			return interruption{c}
+		}
 		return c
 	case Lost:
 		return describe(f.Text, &fault.LinkLost{Peer: f.Source.Node, Why: f.Text})
@@ -127,6 +130,16 @@ func (f *Failure) err(r *Request) error {
 		return describe(f.Text, f.Kind.sentinel())
 	}
 }
+
+// An interruption is a cancel that nobody has asked for. Package worker knows it by its method, because it does not link
+// package fault.
+type interruption struct{ error }
+
+// Unwrap returns the [*fault.Canceled].
+func (e interruption) Unwrap() error { return e.error }
+
+// Interrupted marks the type.
+func (interruption) Interrupted() {}
 
 // sentinel returns the error value of k, or nil for a kind of a later release.
 func (k Kind) sentinel() error {

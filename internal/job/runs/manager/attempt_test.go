@@ -63,8 +63,12 @@ func TestAttempt_R15EndsOnlyWhenItsWorkIsGone(t *testing.T) {
 			d := w.offerAttempt(job.Spec{Endpoint: "tidy", Arg: []byte("0")})
 			w.manager.Stop(errors.New("maintenance"))
 			goesOn := s.isBusy.Load()
-			if _, ended := d.heard(); len(ended) != 1 || ended[0].Run.State != want || ended[0].NoRetry != goesOn {
-				w.Errorf("the ends are %+v, want one that is %s, with NoRetry %t", ended, want, goesOn)
+			_, ended := d.heard()
+			if len(ended) != 1 || ended[0].Run.State != want {
+				w.Fatalf("the ends are %+v, want one that is %s", ended, want)
+			}
+			if end := ended[0]; end.NoRetry || (end.RetryIn == exitPause) != goesOn {
+				w.Errorf("the end is %+v, want a retry that waits for the exit of the process: %t", end, goesOn)
 			}
 			time.Sleep(30 * time.Second)
 		}, options...)

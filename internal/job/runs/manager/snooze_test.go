@@ -45,7 +45,7 @@ func TestSnooze_keepsTheOutputUnderTheIDOfItsAttempt(t *testing.T) {
 	}, WithLogs(openLogs(t)))
 }
 
-func TestSnooze_changesNoRunThatTheStopHasEnded(t *testing.T) {
+func TestSnooze_thatCrossesTheStopIsKept(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		other, release := w.cluster.Node("other"), make(chan struct{})
@@ -59,9 +59,8 @@ func TestSnooze_changesNoRunThatTheStopHasEnded(t *testing.T) {
 		close(release)
 		time.Sleep(100 * time.Millisecond) // The snooze is on its way.
 		w.manager.CancelAll(errors.New("maintenance"))
-		_, ended := d.heard()
-		if run := w.manager.Runs()[0]; len(ended) != 1 || run.State != journal.RunCanceled || run.MayRetry() || run.Retries > 0 {
-			w.Errorf("the node lists %+v, and has %d ends", run, len(ended))
+		if _, ended := d.heard(); len(ended) != 1 || !queue.IsSnooze(&ended[0]) || ended[0].NoRetry {
+			w.Errorf("the ends are %+v, want a snooze", ended)
 		}
 	})
 }

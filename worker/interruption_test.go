@@ -1,0 +1,36 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/runproto/runapi"
+)
+
+// failing is a backend whose work has ended in one way.
+type failing runapi.Failure
+
+func (f failing) Try(context.Context, runapi.Request) runapi.Answer {
+	return runapi.Answer{Failure: new(runapi.Failure(f))}
+}
+
+func TestFailure_saysWhetherACalleeWasInterrupted(t *testing.T) {
+	t.Parallel()
+	for f, want := range map[failing]bool{
+		{Kind: runapi.Lost}:                       true,
+		{Kind: runapi.Canceled, IsIndirect: true}: true,
+		{Kind: runapi.Canceled}:                   false,
+		{Kind: runapi.Failed}:                     false,
+	} {
+		_, err := runapi.Do(t.Context(), f, runapi.Request{Op: runapi.Call})
+		if got := new(Job).failure(fmt.Errorf("charge: %w", err)).Interrupted; got != want {
+			t.Errorf("%+v counts as an interruption: %t", f, got)
+		}
+		if errors.As(err, new(*fault.Canceled)) != (f.Kind == runapi.Canceled) {
+			t.Errorf("%+v becomes %v", f, err)
+		}
+	}
+}
