@@ -75,7 +75,7 @@ type Answer struct {
 	SettlesIn []time.Duration `cbor:"22,keyasint,omitempty"` // For each run of Forecast. Negative if it is not known.
 
 	Retried []identity.UUID `cbor:"23,keyasint,omitempty"` // The runs of Exchange.Ended for which that was not the last attempt.
-	Crossed []journal.Run   `cbor:"70,keyasint,omitempty"` // Those whose stored ends name a cancel that the node has not reported.
+	Crossed []journal.Run   `cbor:"33,keyasint,omitempty"` // Those whose stored ends name a cancel that the node has not reported.
 	Tree    TreeState       `cbor:"24,keyasint,omitzero"`
 	Waits   []*journal.Wait `cbor:"25,keyasint,omitempty"` // For each of the Waiters. Nil if it is not known.
 	Members []identity.UUID `cbor:"26,keyasint,omitempty"` // Some open runs of the list that is the Root of a Tree.
