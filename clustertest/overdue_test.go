@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/worker"
@@ -40,6 +41,20 @@ func (s *shop) whyWaits(run *cluster.Run[int]) string {
 		s.Fatalf("the run does not say why it waits: %+v", list)
 	}
 	return list.Runs[0].Waits.Text
+}
+
+// wantShown checks that the list of active work and the explanation of run have the text.
+func (s *shop) wantShown(run *cluster.Run[int], text string) {
+	s.Helper()
+	stored, err := runs.Client{Node: s.front}.Find(s.Context(), fmt.Sprint(run.ID()))
+	s.must(err)
+	active, err := listing.Jobs(s.Context(), s.front, listing.Query{Limit: 10})
+	s.must(err)
+	for _, shown := range []any{stored.Explain().Lines(), active.Jobs} {
+		if !strings.Contains(fmt.Sprint(shown), text) {
+			s.Errorf("%v lacks %q", shown, text)
+		}
+	}
 }
 
 // atEachActor runs f for each way to serve the handler. to names its actor.
@@ -85,6 +100,7 @@ func TestOverdue_R21_canceledHandlerKeepsItsTextAndGroup(t *testing.T) {
 			if info := s.wantState("running", first); !strings.Contains(info.Reason, "has not returned") {
 				s.Errorf("the run is %+v", info)
 			}
+			s.wantShown(first, "has not returned")
 			if why := s.whyWaits(second); !strings.Contains(why, "has not returned") {
 				s.Errorf("the next run says %q", why)
 			}

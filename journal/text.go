@@ -28,7 +28,11 @@ func (x *Explanation) Lines() []string {
 func (x *Explanation) lines() []string {
 	lines := []string{x.title()}
 	if x.Outcome == OutcomeRunning {
-		return slices.Concat(lines, []string{"nothing is known to have ended it"}, x.cancelLines(), x.otherLines())
+		state := "nothing is known to have ended it"
+		if x.Of == "run" && x.Reason != "" {
+			state = "running: " + x.Reason
+		}
+		return slices.Concat(lines, []string{state}, x.cancelLines(), x.otherLines())
 	}
 	lines = append(lines, x.summary())
 	switch {

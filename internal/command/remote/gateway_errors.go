@@ -71,6 +71,9 @@ func unknownRequest(err error) error {
 // unavailable, the result also matches [cluster.ErrUnreachable], so that commands that wait try again.
 func explainRead(err error) error {
 	p, ok := errors.AsType[*web.Problem](err)
+	if ok && lookup.IsOverdue(p) {
+		return cli.Errorf(cli.Timeout, p.Hint, "%s", p.Detail)
+	}
 	if hasCode(err, job.CodeDeadline) { // The gateway's hint is about work.
 		return cli.Errorf(cli.Timeout, "try again in a moment", "%w", err)
 	}

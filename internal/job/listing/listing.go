@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
@@ -49,7 +50,7 @@ type ActiveJob struct {
 	Summary  string        `json:"summary,omitempty" doc:"The start of the arguments of a run. Only for its owner and admins."`
 	Priority int           `json:"priority,omitempty" doc:"The priority of a run."`
 	Group    string        `json:"group,omitempty" doc:"The group of a run."`
-	Reason   string        `json:"reason,omitempty" doc:"Why a queued run cannot begin, if it is on hold."`
+	Reason   string        `json:"reason,omitempty" doc:"Why a queued run cannot begin, if it is on hold; or that the handler of a running one ignores a stop."`
 
 	Attempt   int               `json:"attempt,omitempty" doc:"The attempt at which a run is. Missing means 1."`
 	Retries   int               `json:"retries,omitempty" doc:"How many attempts may follow the first."`
@@ -266,6 +267,9 @@ func ofRun(r *journal.Run) ActiveJob {
 		j.Reason, j.Waits = r.Reason, r.Waits
 	} else {
 		j.Node = r.Actor.Node.Name
+	}
+	if queue.IsOverdue(r) {
+		j.Reason = r.Reason
 	}
 	return j
 }
