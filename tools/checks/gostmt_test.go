@@ -18,7 +18,7 @@ var detached = map[string]string{
 	"internal/command/node/supervised_owner.go": "a read of standard input cannot be interrupted",
 	"internal/node/runner/node.go":              "a further signal exits without waiting for the node",
 	"internal/command/remote/input.go":          "a read of standard input cannot be interrupted",
-	"internal/process/shim/shim_linux.go":       "the shim waits for signals until it exits",
+	"internal/process/shim/signals_linux.go":    "the shim waits for signals until it exits",
 	"internal/gateway/local_queue.go":           "a start outlasts its caller until its own deadline, so that a cancel finds its run",
 	"internal/trust/keys/disk.go":               "a read from a disk that hangs cannot be interrupted",
 	"internal/registrar/daemon/stop.go":         "a part that hangs must not keep the registrar from exiting",
