@@ -136,7 +136,7 @@ func TestReminder_cannotGetAtLeastOnceFromItsEndpoint(t *testing.T) {
 			return []cluster.Endpoint{endpoints[0].AtLeastOnce()}, err
 		}
 		s.host("a")
-		s.fails(s.remind("a", 0, cluster.RunOptions{}), "set AtLeastOnce in their RunOptions")
+		s.fails(s.remind("a", 0, cluster.RunOptions{}), "AtLeastOnce in their RunOptions")
 	})
 }
 
@@ -303,7 +303,7 @@ func TestReminder_reportsWhatWaitingCannotCure(t *testing.T) {
 			s.Errorf("a failed start was not retried: %+v", info)
 		}
 		s.fails(s.remind("secret", 0, now), "not yours")
-		s.fails(must.Get(rest.Queue(s.ctx, s.web.Entity("cart", "a"), 0, now)), `"rest"`)
+		s.fails(must.Get(rest.Queue(s.ctx, s.web.Entity("cart", "a"), 0, cluster.RunOptions{DeployWait: -1})), `"rest"`)
 		s.web = s.Start(cluster.Config{Name: "other", Owner: "stranger"})
 		s.fails(s.remind("b", 0, now), "Kind.Allow")
 	})

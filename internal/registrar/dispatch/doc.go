@@ -70,8 +70,8 @@
 //	    lost attempt is retried only if its work is known to be gone. The run keeps its
 //	    position in its group, and prefers another node.
 //	Q15 No attempt follows a cancel.
-//	Q16 No run begins before it is due, and no first attempt after it has expired. The
-//	    time that it may wait counts from when it is due.
+//	Q16 No run begins before it is due, and no first attempt after it has expired.
+//	    Without an expiry, it waits for a worker for ever.
 //	Q17 An owner has at most one open run with a unique text, except by Q31. A second
 //	    start gets it, unless its cancel is stored. A start of another actor or endpoint
 //	    is refused instead.
@@ -102,8 +102,9 @@
 //	    has gone or is cordoned counts for five minutes, also in a new term, and so does
 //	    a pool that loads. Two actors with the same hash answer for all that have it.
 //	Q29 A deploy wait puts off that failure, and admits an unknown function. It counts from
-//	    the first mismatch, or from when all actors have refused the endpoint. It never
-//	    hastens a failure, and lasts at least five minutes into a new term.
+//	    the first mismatch, or from when all actors have refused an endpoint that none
+//	    has had. It never hastens a failure, and lasts at least five minutes into a new
+//	    term. Meanwhile, the run of an entity asks that entity again, ever less often.
 //	Q30 A run whose job snoozes waits again, and so does a drained one that has asked for
 //	    that. Neither uses up a retry or prolongs later pauses, and a cancel prevents both.
 //	Q31 A start that is unique while it waits gets only a run that no node has. No start
@@ -120,7 +121,7 @@
 //	    kind left for other actors.
 //	Q36 A run is accepted only if all servers have its MinRelease. An older dispatcher
 //	    does not start it, and keeps its options and its position in its group. A cancel
-//	    or a limit on its wait still ends it.
+//	    or its expiry still ends it.
 //	Q37 A result that is too large for its record is stored in pieces, and only for the node
 //	    of its run. The large request of a run that has not succeeded becomes the pieces of
 //	    its arguments, without variables and input, unless the run is private.
