@@ -3,9 +3,11 @@
 package e2e_test
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -22,7 +24,22 @@ import (
 //	due, reminded                                    a reminder is queued, for the time in place of the fence; it begins
 //	published, heard, lagged                         a price is published or received; an alarm is told of a gap
 //	sent, handled                                    Send has accepted a letter; its handler has ended
-//	upload, uploaded, cut                            a slow request begins or ends; the stop of its node cancels a job
+//	upload, uploaded                                 a slow request begins or ends
+//	memory                                           the most MiB that a process has had
+//	served, failed                                   a request to the service in place of the name has ended; the fence is its begin
+//
+// In the events of jobs, the name is the id of a run, and the number is the ticket of its request. Ticks have no ticket.
+//
+//	asked                                            a request begins; the name is the kind of its job
+//	refused, unconfirmed                             it has failed, and the run does not exist, or may exist
+//	begin, overlap                                   an attempt begins; another one has its lock
+//	done, error, snooze, canceled                    it ends
+//	misread, unanswered                              it ends without the results of other runs, or since its callee has gone
+//	trapped, deaf                                    it is in the trap that begins the name; it ignores its cancel
+//	panic, isolated, gone                            its actor is made to fail; it is cut off from the servers; its lock is free
+//	stopped, waited                                  a Stop or a Wait has succeeded
+//	behind                                           the run has the text or the group of the run in place of the process
+//	outcome, named                                   it has ended, with the state in place of the process; it names the user
 
 // A weekTime is a time of the diary, or the distance between two.
 type weekTime int64
@@ -64,6 +81,7 @@ type weekSubject struct {
 type weekLife struct {
 	weekEntry          // Its begin.
 	closed    weekTime // By its own word.
+	worked    weekTime // When its last turn or hook ran.
 	hook      string   // "saved", "unsaved", or empty.
 	hasWrites bool
 }
@@ -86,15 +104,28 @@ type weekDiary struct {
 	byEvent   map[string][]weekEntry
 	lives     []*weekLife
 	bySubject map[weekSubject]*weekLife
+	runs      []*weekRun
+	byRun     map[string]*weekRun
 	troubles  []weekSpan
 	last      weekTime
+}
+
+func parseWeekEntry(line string) (e weekEntry, ok bool) {
+	fields := strings.Fields(line)
+	if len(fields) != 6 || !strings.HasSuffix(line, "\n") {
+		return e, false
+	}
+	at, atErr := strconv.ParseInt(fields[0], 10, 64)
+	fence, fenceErr := strconv.ParseUint(fields[4], 10, 64)
+	number, numberErr := strconv.Atoi(fields[5])
+	return weekEntry{weekTime(at), fields[1], fields[2], weekSubject{fields[3], fence}, number}, errors.Join(atErr, fenceErr, numberErr) == nil
 }
 
 func readWeekDiary(text string) *weekDiary {
 	d := &weekDiary{byEvent: make(map[string][]weekEntry), bySubject: make(map[weekSubject]*weekLife)}
 	for line := range strings.Lines(text) {
-		var e weekEntry
-		if _, err := fmt.Sscan(line, &e.at, &e.event, &e.process, &e.name, &e.fence, &e.number); err != nil {
+		e, ok := parseWeekEntry(line)
+		if !ok {
 			continue // It is being written.
 		}
 		d.entries = append(d.entries, e)
@@ -112,7 +143,11 @@ func readWeekDiary(text string) *weekDiary {
 		case e.event == "confirmed":
 			l.hasWrites = true
 		}
+		if l := d.bySubject[e.weekSubject]; l != nil && slices.Contains([]string{"reminded", "heard", "saved"}, e.event) {
+			l.worked = e.at
+		}
 	}
+	d.findRuns()
 	d.findTroubles()
 	if d.isStateless() {
 		d.findVoterTroubles()

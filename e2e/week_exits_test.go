@@ -10,16 +10,19 @@ import (
 // weekBlur is how long before a signal an error may be and still reach its node after it.
 const weekBlur = weekSecond / 2
 
-// A weekLoss is a reason for a copy to exit with 1.
+// weekShortID is the length of the end of an id by which output may name a run.
+const weekShortID = 8
+
+// A weekLoss is a reason for a process to exit with 1.
 type weekLoss struct {
 	what    string
 	pattern string // The output must match it.
 	isSure  bool   // Otherwise it may be from before the signal, or no loss at all.
 }
 
-// judgeExit compares the exit code of an orderly stop with what the copy has recorded.
+// judgeExit compares the exit code of an orderly stop with what the process has recorded, and with the outcomes of its runs.
 func (v *weekVerdict) judgeExit(process string, code int, output string) {
-	losses := slices.Concat(v.lostHooks(process), v.lostLetters(process), v.lostWork(process))
+	losses := slices.Concat(v.lostHooks(process), v.lostLetters(process), v.lostWork(process), v.lostRuns(process))
 	sure := slices.DeleteFunc(slices.Clone(losses), func(l weekLoss) bool { return !l.isSure })
 	switch {
 	case len(sure) > 0 && code == 1:
@@ -38,8 +41,8 @@ func (v *weekVerdict) judgeExit(process string, code int, output string) {
 		v.counts["exits: not judged, with a doubt about "+losses[0].what]++
 	case code != 0:
 		v.fault("%s has exited with %d, although its stop at %v has lost nothing", process, code, v.when("stop", process))
-	case v.has("cut", process):
-		v.counts["exits: 0 after the cancel of a job"]++
+	case slices.ContainsFunc(v.runs, func(r *weekRun) bool { return v.isRequeuedBy(r, process) }):
+		v.counts["exits: 0 after a requeue"]++
 	case slices.ContainsFunc(v.byEvent["handled"], func(e weekEntry) bool { return e.process == process && e.name == "wrong" }):
 		v.counts["exits: 0 after an earlier error"]++
 	}
@@ -81,7 +84,7 @@ func (d *weekDiary) lostLetters(process string) (losses []weekLoss) {
 	return losses
 }
 
-// lostWork returns the request that has not ended. A job that returns after its cancel has ended, and its run learns of that.
+// lostWork returns the request that has not ended.
 func (d *weekDiary) lostWork(process string) []weekLoss {
 	if d.has("upload", process) && !d.has("uploaded", process) {
 		return []weekLoss{{"work that has not ended", `(?m)^error: (?s:.*)has not ended`, true}}
@@ -89,11 +92,34 @@ func (d *weekDiary) lostWork(process string) []weekLoss {
 	return nil
 }
 
+// lostRuns returns the runs that the stop has ended for good. A copy without state also loses a result that it cannot store.
+func (d *weekDiary) lostRuns(process string) (losses []weekLoss) {
+	for _, r := range d.runs {
+		for _, a := range r.attempts {
+			if a.process != process {
+				continue
+			}
+			isFinal := a == r.lastAttempt() && r.state != "ok" && r.state != ""
+			if isFinal && d.isDrained(a) && !r.has("named") {
+				losses = append(losses, weekLoss{"a run", r.id[max(0, len(r.id)-weekShortID):], true})
+			} else if d.mayBeUnstored(a) && a.end >= d.when("stop", process)-weekTakeover {
+				losses = append(losses, weekLoss{what: "a result"})
+			}
+		}
+	}
+	return losses
+}
+
+// isRequeuedBy reports whether the stop of process has interrupted an attempt of r, and another has followed.
+func (d *weekDiary) isRequeuedBy(r *weekRun, process string) bool {
+	return slices.ContainsFunc(r.attempts, func(a *weekAttempt) bool { return a.process == process && a != r.lastAttempt() && d.isDrained(a) })
+}
+
 // judgeCleanup demands that the cleanup of a copy runs once, after its work and its hooks.
 func (v *weekVerdict) judgeCleanup(process string) {
 	var since []string // Its events from the cleanup on.
 	for _, e := range v.entries {
-		isWork := slices.Contains([]string{"saved", "unsaved", "handled", "reminded", "heard", "published", "uploaded", "cut"}, e.event)
+		isWork := slices.Contains([]string{"saved", "unsaved", "handled", "reminded", "heard", "published", "uploaded", "done", "canceled"}, e.event)
 		if e.process == process && (e.event == "cleanup" || isWork && since != nil) {
 			since = append(since, e.event)
 		}

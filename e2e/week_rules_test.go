@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	weekGrace = 30 * weekSecond
+	weekGrace   = 30 * weekSecond
+	weekMostMiB = 512
 	// weekPunctual is how late a reminder may begin in a healthy cluster. The short week runs beside many other tests.
 	weekPunctual, weekPunctualIfShort = 5 * weekSecond, 20 * weekSecond
 )
@@ -22,12 +23,21 @@ const (
 var (
 	weekCalmCounts = []string{
 		"reminders: new", "reminders: alive", "reminders: idle", "reminders: moved", "prices: heard in order", "prices: heard without calls",
+		"requests: go", "requests: web", "requests: entities",
 	}
 	weekEventCounts = []string{
 		"writes: kept through a stop", "writes: kept through a kill", "alarms: left a drain", "alarms: moved",
 		"terms: followed another", "letters: handled through a stop", "cleanups: ran last",
-		"exits: 0 after an earlier error", "exits: 1 for a hook",
+		"exits: 0 after an earlier error", "exits: 1 for a hook", "exits: 1 for a run", "exits: 0 after a requeue",
+		"terms: of an entity followed another", "memory: measured",
+		"repeats: go after a crash", "repeats: python after a crash", "repeats: go after a drain", "repeats: python after a drain",
+		"repeats: go after the failure of its actor", "repeats: go after the loss of its callee", "repeats: go after an error",
+		"runs: failed once", "runs: at most once through a crash", "runs: at most once through a drain",
+		"runs: refused", "runs: unconfirmed",
+		"stops: during an attempt", "stops: after a failed attempt", "successors: waited for a deaf handler",
+		"waits: ended after the work", "limits: reached",
 	}
+	weekLongCounts = []string{"leases: ended an attempt"}
 )
 
 // A weekVerdict is what the rules say about a diary.
@@ -46,9 +56,9 @@ func (v *weekVerdict) fault(format string, args ...any) {
 	v.faults = append(v.faults, fmt.Sprintf(format, args...))
 }
 
-func (w *week) readDiary() *weekDiary {
-	text, err := os.ReadFile(filepath.Join(w.dir, "diary"))
-	w.check(err)
+func (s *weekSite) readDiary() *weekDiary {
+	text, err := os.ReadFile(filepath.Join(s.dir, "diary"))
+	s.check(err)
 	return readWeekDiary(string(text))
 }
 
@@ -65,6 +75,7 @@ func (w *week) awaitDiary(holds func(*weekVerdict) bool) {
 		v := newWeekVerdict(w.readDiary())
 		v.judgeReminders(w.punctual())
 		v.judgeAlarms(w.punctual())
+		v.judgeRequests(w.punctual())
 		if holds(v) {
 			return
 		}
@@ -82,11 +93,15 @@ func (w *week) awaitReminders() {
 	w.awaitDiary(func(v *weekVerdict) bool { return v.counts["reminders: never begun"] == 0 })
 }
 
-// checkActors applies the rules, when all processes have ended.
-func (w *week) checkActors() {
+// checkDiary applies the rules, when all processes have ended.
+func (w *week) checkDiary() {
 	v := newWeekVerdict(w.readDiary())
-	v.judge(w.punctual(), w.stored, func(process string) string { return strings.Join(w.copies[process].printed(), "\n") })
-	for _, name := range slices.Concat(weekCalmCounts, weekEventCounts) {
+	v.judge(w.punctual(), w.stored, func(process string) string { return strings.Join(w.stopped[process].printed(), "\n") })
+	needed := slices.Concat(weekCalmCounts, weekEventCounts)
+	if !w.isShort {
+		needed = append(needed, weekLongCounts...)
+	}
+	for _, name := range needed {
 		if v.counts[name] == 0 {
 			v.fault("a rule has judged nothing: %s", name)
 		}
@@ -99,7 +114,7 @@ func (w *week) checkActors() {
 		lines = append(lines, fmt.Sprintf("%s: %d", name, count))
 	}
 	slices.Sort(lines)
-	w.Logf("actors:\n%s\nreminders: %d of %d judged, worst delay %v", strings.Join(lines, "\n"),
+	w.Logf("judged:\n%s\nreminders: %d of %d judged, worst delay %v", strings.Join(lines, "\n"),
 		len(v.byEvent["due"])-v.counts["reminders: not judged"], len(v.byEvent["due"]), v.worst.duration())
 }
 
@@ -119,10 +134,48 @@ func (v *weekVerdict) judge(punctual weekTime, stored func(name string) []int, o
 	v.judgeAlarms(punctual)
 	v.judgeTerms()
 	v.judgeLetters()
+	v.judgeJobs(punctual)
+	v.judgeRequests(punctual)
+	v.judgeMemory()
 	for _, e := range v.byEvent["code"] {
 		if isWeekCopy(e.process) {
 			v.judgeCleanup(e.process)
-			v.judgeExit(e.process, e.number, output(e.process))
+		}
+		v.judgeExit(e.process, e.number, output(e.process))
+	}
+}
+
+// judgeRequests demands that no service fails or hangs for long in a healthy cluster. A single request may fail.
+func (v *weekVerdict) judgeRequests(punctual weekTime) {
+	services := make(map[string][]weekEntry)
+	for _, e := range slices.Concat(v.byEvent["served"], v.byEvent["failed"]) {
+		services[e.name] = append(services[e.name], e)
+	}
+	for name, requests := range services {
+		for _, r := range requests {
+			from := weekTime(r.fence)
+			to := from + 2*punctual
+			if v.healthyUntil(from) < to {
+				continue
+			}
+			v.counts["requests: "+name]++
+			isServed := slices.ContainsFunc(requests, func(e weekEntry) bool { return e.event == "served" && e.at >= from && e.at <= to })
+			isWanted := slices.ContainsFunc(requests, func(e weekEntry) bool { return weekTime(e.fence) <= to && e.at >= to-weekSecond })
+			if isWanted && !isServed {
+				v.fault("%s has served no request from %v to %v, in a healthy cluster", name, from, to)
+				break
+			}
+		}
+	}
+}
+
+// judgeMemory finds only a gross leak, because a week lasts for minutes.
+func (v *weekVerdict) judgeMemory() {
+	for _, e := range v.byEvent["memory"] {
+		v.counts["memory: measured"]++
+		v.counts["memory: most MiB"] = max(v.counts["memory: most MiB"], e.number)
+		if e.number > weekMostMiB {
+			v.fault("%s has taken %d MiB of memory", e.process, e.number)
 		}
 	}
 }
@@ -273,21 +326,26 @@ func (v *weekVerdict) judgePrices(l *weekLife) {
 	}
 }
 
-// judgeTerms demands that a term of the singleton begins after the end of the last one, and has a higher fence. Only
-// the fence protects against a term whose process is paused for longer than its lease.
+// judgeTerms demands that a term of the singleton or of an entity begins after the end of the last one, and has a higher
+// fence. Only the fence protects against a term whose process is paused for longer than its lease.
 func (v *weekVerdict) judgeTerms() {
-	var last *weekLife
+	latest := make(map[string]*weekLife)
 	for _, l := range v.lives {
-		if l.name != "clock" {
+		last := latest[l.name]
+		latest[l.name] = l
+		if last == nil {
 			continue
 		}
-		if last != nil {
+		end := v.end(last)
+		if l.name == "clock" {
 			v.counts["terms: followed another"]++
-			if v.end(last) > l.at && !v.sleepsThrough(last, l.at) || last.fence >= l.fence {
-				v.fault("%v overlaps %v or has no higher fence", l, last)
-			}
+		} else {
+			v.counts["terms: of an entity followed another"]++
+			end = max(end-weekSecond, last.worked) // An entity notes its end in a goroutine for which nobody waits.
 		}
-		last = l
+		if end > l.at && !v.sleepsThrough(last, l.at) || last.fence >= l.fence {
+			v.fault("%v overlaps %v or has no higher fence", l, last)
+		}
 	}
 }
 

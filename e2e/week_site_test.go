@@ -22,7 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
 
-// weekPatience bounds each wait of a week. A drain may take 30 seconds, and the retry after a crash a minute.
+// weekPatience bounds each wait of a week. A drain without servers may take a minute, and so may the retry after a crash.
 const weekPatience = 2 * time.Minute
 
 // The roles of processes.
@@ -50,7 +50,7 @@ func (v weekVersion) hasCodeOf(other weekVersion) bool {
 type weekProcess struct {
 	*program
 	role, name string
-	id         string // Its name in the ledger.
+	id         string // Its name in the diary.
 	home, addr string
 	settings   []string // Variables, or the flags of a server.
 	hasServer  bool
@@ -69,7 +69,7 @@ type weekSite struct {
 	isShort     bool // Nothing happens for which it would have to wait long.
 
 	numbers atomic.Int64            // The last number of a visit.
-	copies  map[string]*weekProcess // Those that were stopped in order, by id.
+	stopped map[string]*weekProcess // Those that were stopped in order, by id.
 
 	url, joinToken string
 
@@ -82,11 +82,12 @@ type weekSite struct {
 	copyHosts []*host        // Of all copies without state, also of those that have ended.
 }
 
-func startWeekSite(t *testing.T, python, store string, isEmbedded, isShort bool) *weekSite {
-	s := &weekSite{T: t, dir: t.TempDir(), python: python, isShort: isShort, copies: make(map[string]*weekProcess)}
+// startWeekSite starts all processes. With an odd seed, three copies of the Go application embed the servers. With every
+// other such seed and the built-in store, they are equal: they have a secret and the same peers, and no tokens.
+func startWeekSite(t *testing.T, python, store string, seed uint64, isShort bool) *weekSite {
+	s := &weekSite{T: t, dir: t.TempDir(), python: python, isShort: isShort, stopped: make(map[string]*weekProcess)}
 	s.check(os.Mkdir(filepath.Join(s.dir, "locks"), 0o700))
 	s.check(os.Mkdir(filepath.Join(s.dir, "store"), 0o700))
-	s.check(os.WriteFile(filepath.Join(s.dir, "ledger"), nil, 0o600))
 	s.check(os.WriteFile(filepath.Join(s.dir, "diary"), nil, 0o600))
 	artifacts := t.ArtifactDir()
 	t.Cleanup(func() { s.keepDiary(artifacts) })
@@ -94,6 +95,11 @@ func startWeekSite(t *testing.T, python, store string, isEmbedded, isShort bool)
 		s.startStateless()
 		return s
 	}
+	if store == "embedded" && seed%4 == 1 {
+		s.startPeers()
+		return s
+	}
+	isEmbedded := seed%2 == 1
 	if store == "postgres" {
 		s.database = pgtest.Start(t, "")
 		s.env = []string{"TANDEM_DATABASE=" + s.database.URL(t)}
@@ -118,6 +124,41 @@ func startWeekSite(t *testing.T, python, store string, isEmbedded, isShort bool)
 	}
 	s.startAgain(append(rest, s.newProcess(weekMachine), s.newProcess(weekMachine), s.newProcess(weekWeb))...)
 	return s
+}
+
+// startPeers starts three equal copies at once, and then the Python application.
+func (s *weekSite) startPeers() {
+	var copies []*weekProcess
+	var peers []string
+	for i := range 3 {
+		copies, peers = append(copies, s.newProcess(weekCopy)), append(peers, testkit.FreeAddr(s.T))
+		copies[i].hasServer = true
+	}
+	for i, p := range copies {
+		p.settings = []string{"TANDEM_LISTEN=" + peers[i], "TANDEM_SECRET=" + statelessSecret, "TANDEM_PEERS=" + strings.Join(peers, ",")}
+	}
+	s.startAgain(copies...)
+	s.url = "https://" + peers[0]
+	s.joinBySecret()
+}
+
+// joinBySecret logs in by the secret, and starts the Python application.
+func (s *weekSite) joinBySecret() {
+	tandem := func(env []string, args ...string) string {
+		args = slices.Insert(args, 0, filepath.Join(bin, "tandem"))
+		if s.isStateless() {
+			args = slices.Insert(args, 0, "ip", "netns", "exec", s.front.ns())
+		}
+		cmd := exec.CommandContext(soon(s.T), args[0], args[1:]...)
+		stdout, stderr, code := runCommand(s.T, slices.Concat(ownHome(s.dir), s.homeEnv(filepath.Join(s.dir, weekWeb)), env), cmd)
+		if code != 0 {
+			s.Fatal(stderr)
+		}
+		return strings.TrimSpace(stdout)
+	}
+	tandem([]string{"TANDEM_SECRET=" + statelessSecret}, "login", s.url)
+	s.joinToken = tandem(nil, "token", "join", "-o", "name")
+	s.startAgain(s.newProcess(weekMachine), s.newProcess(weekMachine), s.newProcess(weekWeb))
 }
 
 func (s *weekSite) check(err error) {
@@ -192,7 +233,10 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 		}
 	case weekMachine:
 		cmd = exec.Command(filepath.Join(bin, "tandem"), "join", s.url, "--name", p.name, "--app", "shop:app", "--python", s.python)
-		env = append(env, "TANDEM_JOIN_TOKEN="+s.joinToken)
+		if s.isShort { // If the servers stop first, a machine waits a minute for them.
+			env = append(env, "TANDEM_LIMITS_DRAIN_GRACE=30s")
+		}
+		env = slices.Concat(env, p.settings, []string{"TANDEM_JOIN_TOKEN=" + s.joinToken})
 	case weekWeb:
 		cmd = exec.Command(s.python, "shop.py")
 	}
@@ -302,25 +346,32 @@ func (s *weekSite) exitOf(p *weekProcess) int {
 }
 
 // stopAll stops processes in order, all at once. Each copy has just had a message whose handler has failed. The diary
-// decides which exit code is right for a copy.
+// decides which exit code is right.
 func (s *weekSite) stopAll(all []*weekProcess) {
 	for _, p := range all {
 		if p.role == weekCopy {
 			s.check(s.visit(p, "wrong", weekVisit{}))
-			s.copies[p.id] = p
 		}
+		s.stopped[p.id] = p
+		s.recordMemory(p)
 	}
 	for _, p := range all {
 		s.end("stop", p, syscall.SIGTERM)
 	}
 	for _, p := range all {
-		code := s.exitOf(p)
-		if code != 0 && p.role != weekCopy {
-			s.Errorf("the orderly stop of %s has exited with %d", p.id, code)
-		}
-		s.record("code", p.id, code)
+		s.record("code", p.id, s.exitOf(p))
 		s.mark("exit", p)
 	}
+}
+
+func (s *weekSite) recordMemory(p *weekProcess) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	s.check(err)
+	_, peak, _ := strings.Cut(string(status), "VmHWM:")
+	var kiB int
+	_, err = fmt.Sscan(peak, &kiB)
+	s.check(err)
+	s.record("memory", p.id, kiB>>10)
 }
 
 func (s *weekSite) end(event string, p *weekProcess, signal syscall.Signal) {
@@ -331,19 +382,29 @@ func (s *weekSite) end(event string, p *weekProcess, signal syscall.Signal) {
 	p.signal(signal)
 }
 
-// mark notes in the ledger and the diary what happens to p.
+// mark notes in the diary what happens to p.
 func (s *weekSite) mark(event string, p *weekProcess) {
 	s.Logf("%s   %s %s", time.Now().Format("15:04:05.000"), event, p.id)
-	s.note(event, p.id, "-")
 	s.record(event, p.id, 0)
 }
 
-// note appends a line to the ledger. Any goroutine may call it.
-func (s *weekSite) note(event, process, run string) { s.appendLine("ledger", event, process, run, "-") }
-
-// record appends a line to the diary.
+// record appends a line about a process to the diary.
 func (s *weekSite) record(event, process string, number int) {
-	s.appendLine("diary", time.Now().UnixMilli(), event, process, "-", 0, number)
+	s.note(weekEntry{event: event, process: process, number: number})
+}
+
+// noteRun appends a line about a run.
+func (s *weekSite) noteRun(event, run string) {
+	s.note(weekEntry{event: event, weekSubject: weekSubject{name: run}})
+}
+
+// noteRequest appends how a request to a service has ended.
+func (s *weekSite) noteRequest(service string, begun time.Time, err error) {
+	e := weekEntry{event: "served", weekSubject: weekSubject{service, uint64(begun.UnixMilli())}}
+	if err != nil {
+		e.event = "failed"
+	}
+	s.note(e)
 }
 
 // keepDiary copies the diary to dir.
@@ -353,10 +414,11 @@ func (s *weekSite) keepDiary(dir string) {
 	s.check(os.WriteFile(filepath.Join(dir, "diary"), text, 0o600))
 }
 
-func (s *weekSite) appendLine(file string, fields ...any) {
-	f, err := os.OpenFile(filepath.Join(s.dir, file), os.O_WRONLY|os.O_APPEND, 0)
+// note appends e to the diary, with the present time. Any goroutine may call it.
+func (s *weekSite) note(e weekEntry) {
+	f, err := os.OpenFile(filepath.Join(s.dir, "diary"), os.O_WRONLY|os.O_APPEND, 0)
 	if err == nil {
-		_, err = fmt.Fprintln(f, fields...)
+		_, err = fmt.Fprintln(f, time.Now().UnixMilli(), e.event, cmp.Or(e.process, "-"), cmp.Or(e.name, "-"), e.fence, e.number)
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {

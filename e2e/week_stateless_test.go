@@ -6,11 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -31,7 +27,8 @@ func (s *weekSite) startStateless() {
 	s.record("stateless", "-", 0)
 	var database string
 	s.database, s.standby, database = startWithStandby(s.T, s.databaseHost)
-	s.env = []string{"TANDEM_SECRET=" + statelessSecret, "TANDEM_DATABASE=" + database}
+	// A killed copy never returns to settle its runs, and the week cannot wait for the default lease.
+	s.env = []string{"TANDEM_SECRET=" + statelessSecret, "TANDEM_DATABASE=" + database, "TANDEM_LOST_AFTER=45s"}
 	s.addCopies(3)
 
 	var listener net.Listener
@@ -41,18 +38,7 @@ func (s *weekSite) startStateless() {
 	}))
 	s.url = "https://" + listener.Addr().String()
 	testkit.ServeProxy(s.T, listener, s.dialAnyCopy)
-
-	tandem := func(env []string, args ...string) string {
-		cmd := exec.CommandContext(soon(s.T), "ip", append([]string{"netns", "exec", s.front.ns(), filepath.Join(bin, "tandem")}, args...)...)
-		stdout, stderr, code := runCommand(s.T, append(ownHome(s.dir), append(s.homeEnv(filepath.Join(s.dir, weekWeb)), env...)...), cmd)
-		if code != 0 {
-			s.Fatal(stderr)
-		}
-		return strings.TrimSpace(stdout)
-	}
-	tandem(s.env[:1], "login", s.url)
-	s.joinToken = tandem(nil, "token", "join", "-o", "name")
-	s.startAgain(s.newProcess(weekMachine), s.newProcess(weekMachine), s.newProcess(weekWeb))
+	s.joinBySecret()
 }
 
 // dialAnyCopy connects to a copy that accepts that. As a simple load balancer does, it checks no health.
@@ -109,7 +95,7 @@ func (w *week) drawStatelessEvents() []weekEvent {
 	events := append(faults[:2], weekTogether, oneOf(w.rand, weekDeploy, weekField, weekRollback),
 		oneOf(w.rand, scaling, scaling, weekRestart, weekEvent{"restart of the database", (*week).restartStore}))
 	shuffle(w.rand, events)
-	crashOfAll := weekEvent{"crash of all copies", func(w *week) { w.crashAll(w.withRole(weekCopy)) }}
+	crashOfAll := weekEvent{"crash of all copies", func(w *week) { w.crashWithMachine(w.withRole(weekCopy)) }}
 	return slices.Insert(events, w.rand.IntN(2), oneOf(w.rand, weekCrash, crashOfAll))
 }
 
@@ -149,11 +135,7 @@ func (w *week) writeThrough(p *weekProcess) {
 
 func (w *week) freezeCopy() {
 	p, others := w.chooseCopy()
-	w.mark("pause", p)
-	p.signal(syscall.SIGSTOP)
-	w.outlast(others)
-	w.record("resume", p.id, 0)
-	p.signal(syscall.SIGCONT)
+	w.pauseDuring([]*weekProcess{p}, func() { w.outlast(others) })
 }
 
 // cutOff keeps a copy from the others if kind is "apart", and else from the database.

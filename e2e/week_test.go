@@ -20,9 +20,10 @@ import (
 )
 
 // This trial lives through an ordinary week. An application in Go and one in Python take steady work, while a seed draws
-// deploys, stops and one crash. The applications keep the default settings, except that most jobs run at least once.
-// week_site_test.go has the processes. For jobs, week_load_test.go has the work, and week_check_test.go the rules. For the
-// actors of the Go application, week_visits_test.go has the work, week_diary_test.go the facts, and week_rules_test.go the rules.
+// deploys, stops and one crash. The applications give their jobs no option about repeats, except that a charge runs at
+// most once. Only a few marked runs have retries or a short lease. week_site_test.go has the processes, and
+// week_diary_test.go the facts. For jobs, week_load_test.go has the steady work, week_traps_test.go the work that faults
+// must hit, and week_jobs_test.go the rules. For actors, week_visits_test.go has the work, and week_rules_test.go the rules.
 // week_stateless_test.go has what differs for copies without state.
 
 var (
@@ -43,6 +44,9 @@ var (
 	weekRestart  = weekEvent{"restart of everything", (*week).restartAll}
 	weekCrash    = weekEvent{"crash", (*week).crash}
 	weekTogether = weekEvent{"stop of all copies", (*week).stopCopies}
+	weekSpot     = weekEvent{"loss of spot machines", (*week).loseSpotMachines}
+	weekBadDay   = weekEvent{"bad day", (*week).haveBadDay}
+	weekCut      = weekEvent{"cut that outlasts a lease", (*week).outlastLease}
 
 	weekEvents = []weekEvent{
 		weekDeploy, weekField, weekRollback, weekRestart,
@@ -58,7 +62,7 @@ var (
 func TestWeek(t *testing.T) {
 	t.Parallel()
 	w := newWeek(t, 0, "embedded", true)
-	w.live(weekRollback, weekTogether, weekRestart, weekField, weekCrash)
+	w.live(weekBadDay, weekRollback, weekTogether, weekRestart, weekSpot, weekField, weekCrash)
 }
 
 // TestLongWeek runs before the other trials. It judges how late reminders are, and they would starve it for many seconds.
@@ -69,20 +73,25 @@ func TestLongWeek(t *testing.T) {
 			t.Run(fmt.Sprintf("%s,seed=%d", store, *weekSeed+i), func(t *testing.T) {
 				t.Parallel()
 				w := newWeek(t, *weekSeed+i, store, false)
-				if w.isStateless() {
-					w.live(w.drawStatelessEvents()...)
-					return
-				}
-				events := slices.Clone(weekEvents)
-				w.rand.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
-				events = events[:5]
-				for _, always := range []weekEvent{weekCrash, weekTogether} {
-					events = slices.Insert(events, w.rand.IntN(len(events)+1), always)
-				}
-				w.live(events...)
+				w.live(w.drawEvents()...)
 			})
 		}
 	}
+}
+
+func (w *week) drawEvents() (events []weekEvent) {
+	always := []weekEvent{weekSpot, weekBadDay, weekCut}
+	if w.isStateless() {
+		events = w.drawStatelessEvents()
+	} else {
+		events = slices.Clone(weekEvents)
+		shuffle(w.rand, events)
+		events, always = events[:5], append(always, weekCrash, weekTogether)
+	}
+	for _, e := range always {
+		events = slices.Insert(events, w.rand.IntN(len(events)+1), e)
+	}
+	return events
 }
 
 // A week is one life of the site. Only the goroutine of its test changes the site.
@@ -92,15 +101,13 @@ type week struct {
 	load *weekLoad
 }
 
-// newWeek starts a site. With an odd seed, three copies of the Go application embed its servers. Otherwise it has one
-// server of its own.
 func newWeek(t *testing.T, seed uint64, store string, isShort bool) *week {
 	pythons := filepath.SplitList(cmp.Or(os.Getenv("TANDEM_TEST_PYTHON"), "python3"))
 	python := pythons[len(pythons)-1]
 	if err := exec.CommandContext(soon(t), python, "-c", "from pydantic import TypeAdapter").Run(); err != nil {
 		t.Skipf("needs Python with pydantic 2: %s: %v", python, err)
 	}
-	w := &week{rand: rand.New(rand.NewPCG(seed, 7)), weekSite: startWeekSite(t, python, store, seed%2 == 1, isShort)}
+	w := &week{rand: rand.New(rand.NewPCG(seed, 7)), weekSite: startWeekSite(t, python, store, seed, isShort)}
 	w.load = startWeekLoad(w.weekSite, seed)
 	return w
 }
@@ -114,11 +121,11 @@ func (w *week) live(events ...weekEvent) {
 	}
 	w.awaitCalmWork()
 	w.load.finish()
-	w.checkWeek()
+	w.awaitJobs()
 	w.awaitReminders()
 	w.stopAll(slices.DeleteFunc(w.all(), func(p *weekProcess) bool { return p.role == weekServer }))
 	w.stopAll(w.all())
-	w.checkActors()
+	w.checkDiary()
 }
 
 func (w *week) between(least, most time.Duration) time.Duration {
@@ -152,11 +159,10 @@ func (w *week) added() weekVersion {
 // deploy replaces the processes one by one, the web server first. It calls meanwhile, unless that is nil, when each
 // application has one new process and old ones.
 func (w *week) deploy(to weekVersion, meanwhile func(first []*weekProcess)) {
-	w.load.use(to, w.version) // The manual says to stop using a feature before its removal.
+	w.load.use(to) // The manual says to stop using a feature before its removal.
 	w.replace(w.withRole(weekWeb)[0], to)
 	copies, machines := w.withRole(weekCopy), w.withRole(weekMachine)
 	first := []*weekProcess{w.replace(copies[0], to), w.replace(machines[0], to)}
-	w.load.use(to, to)
 	if meanwhile != nil {
 		meanwhile(first)
 	}
@@ -191,7 +197,7 @@ func (w *week) deployBroken() {
 	to := w.added()
 	broken := to
 	broken.start = "broken"
-	w.load.use(to, w.version)
+	w.load.use(to)
 	w.replace(w.withRole(weekWeb)[0], to)
 	w.tryBroken(w.withRole(weekCopy)[0], broken)
 	w.tryBroken(w.withRole(weekMachine)[0], broken)
@@ -206,19 +212,23 @@ func (w *week) deployWithPause() {
 }
 
 func (w *week) pause(all ...*weekProcess) {
+	w.pauseDuring(all, func() { time.Sleep(w.between(4*time.Second, 8*time.Second)) })
+}
+
+func (w *week) pauseDuring(all []*weekProcess, meanwhile func()) {
 	for _, p := range all {
 		w.mark("pause", p)
 		p.signal(syscall.SIGSTOP)
 	}
-	time.Sleep(w.between(4*time.Second, 8*time.Second))
+	meanwhile()
 	for _, p := range all {
-		p.signal(syscall.SIGCONT)
 		w.record("resume", p.id, 0)
+		p.signal(syscall.SIGCONT)
 	}
 }
 
-// scale adds a copy and a machine, and removes them while they have work that outlasts their drain. The copy may
-// also have such a message, or such a request.
+// scale adds a copy and a machine, and removes them while they have work that outlasts the drain of the copy. The copy
+// may also have such a message, or such a request.
 func (w *week) scale() {
 	added := []*weekProcess{w.add(weekCopy, w.version), w.add(weekMachine, w.version)}
 	w.load.queueLongWork()
@@ -241,9 +251,6 @@ func (w *week) restartAll() {
 	servers := slices.DeleteFunc(slices.Clone(all), func(p *weekProcess) bool { return !p.hasServer })
 	others := slices.DeleteFunc(slices.Clone(all), func(p *weekProcess) bool { return p.hasServer })
 	orders := [][][]*weekProcess{{servers, others}, {others, servers}, {all}}
-	for _, p := range all {
-		w.note("stop", p.id, "-") // A job may now lose its lease before its own process gets the signal.
-	}
 	order := orders[w.rand.IntN(len(orders))]
 	if w.isShort {
 		order = orders[0]
@@ -295,22 +302,22 @@ func (w *week) restartStore() {
 	}
 }
 
-// crash kills a process, and a copy if that is none. A server starts again. Another process may instead be replaced by a new machine.
+// crash kills a copy, and in some weeks the only server.
 func (w *week) crash() {
-	victims := []*weekProcess{w.anyNode()}
-	if victims[0].role != weekCopy {
-		copies := w.withRole(weekCopy)
-		victims = append(victims, copies[w.rand.IntN(len(copies))])
+	victims := []*weekProcess{oneOf(w.rand, w.withRole(weekCopy)...)}
+	if !w.isShort && w.rand.IntN(3) == 0 {
+		victims = append(victims, w.withRole(weekServer)...)
 	}
-	w.crashAll(victims)
+	w.crashWithMachine(victims)
 }
 
-// crashAll kills processes at once. The last one must be a copy.
-func (w *week) crashAll(victims []*weekProcess) {
-	defer w.load.withoutCharges()() // They do not run at least once, so a crash may lose them.
-	w.writeOn(victims[len(victims)-1], "account")
-	w.load.queueMails(6, 3000) // So the process probably dies with work.
-	time.Sleep(time.Second)
+// crashWithMachine kills a machine and other processes at once, in the midst of jobs. The first process must be a copy.
+// All start again. The runs of a machine that stayed away would wait for the default lease, which is too long for a week.
+func (w *week) crashWithMachine(victims []*weekProcess) {
+	machine := oneOf(w.rand, w.withRole(weekMachine)...)
+	w.trapJobs(victims[0], machine)
+	w.writeOn(victims[0], "account")
+	victims = append(victims, machine)
 	for _, p := range victims {
 		w.end("crash", p, syscall.SIGKILL)
 	}
@@ -318,15 +325,5 @@ func (w *week) crashAll(victims []*weekProcess) {
 		w.exitOf(p)
 	}
 	time.Sleep(w.between(time.Second, 3*time.Second))
-	if len(w.withRole(weekCopy)) == 0 {
-		w.startAgain(victims...)
-		return
-	}
-	for _, p := range victims {
-		if p.hasServer || w.isShort || w.rand.IntN(2) == 0 {
-			w.startAgain(p)
-		} else {
-			w.add(p.role, p.version)
-		}
-	}
+	w.startAgain(victims...)
 }

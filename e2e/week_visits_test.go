@@ -34,8 +34,13 @@ func (s *weekSite) visitActors(ctx context.Context, r *rand.Rand) {
 		copies := s.withRole(weekCopy)
 		path, v := drawWeekVisit(beat, r)
 		if len(copies) > 0 {
-			// The application records what it has confirmed, and the rules ask nothing of the rest. It answers within seconds.
-			visitors.Go(func() { _ = s.visit(copies[rand.IntN(len(copies))], path, v) })
+			visitors.Go(func() { // The application answers within seconds.
+				begun := time.Now()
+				err := s.visit(copies[rand.IntN(len(copies))], path, v)
+				if path == "add" {
+					s.noteRequest("entities", begun, err)
+				}
+			})
 		}
 	}
 }

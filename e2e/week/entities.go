@@ -41,6 +41,7 @@ var kinds = []cluster.Kind{
 	{Name: "draft", Allow: cluster.AllowAll, Serve: serveDraft},
 	{Name: "alarm", Allow: cluster.AllowAll, Serve: serveAlarm, Idle: shortIdle},
 	{Name: "inbox", Allow: cluster.AllowAll, Serve: serveInbox},
+	{Name: "report", Allow: cluster.AllowAll, Serve: serveReport},
 }
 
 // begin records the begin of an entity, and later its end.

@@ -30,7 +30,7 @@ type front struct {
 
 func (f front) addRoutes(mux *http.ServeMux) {
 	for path, handle := range map[string]func(context.Context, visit) error{
-		"add": f.add, "remind": f.remind, "arm": f.arm, "wrong": f.sendWrong, "long": f.sendLong, "upload": upload,
+		"add": f.add, "remind": f.remind, "arm": f.arm, "show": f.show, "wrong": f.sendWrong, "long": f.sendLong, "upload": upload,
 	} {
 		mux.HandleFunc("POST /"+path, func(w http.ResponseWriter, r *http.Request) {
 			var v visit
@@ -60,7 +60,7 @@ func (f front) remind(ctx context.Context, v visit) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	due := time.Now().Add(v.Duration)
-	options := cluster.RunOptions{At: due, AtLeastOnce: true}
+	options := cluster.RunOptions{At: due}
 	if v.Number%2 == 1 {
 		options.Group, options.Replace = fmt.Sprint(v.Kind, "/remind/", v.Key, "/", v.Number), true
 	}
@@ -75,6 +75,14 @@ func (f front) arm(ctx context.Context, v visit) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	_, err := arm.Call(ctx, f.node.Entity("alarm", v.Key), cluster.None{})
+	return err
+}
+
+// show returns the panic of a report.
+func (f front) show(ctx context.Context, v visit) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err := show.Call(ctx, f.node.Entity("report", v.Key), cluster.None{})
 	return err
 }
 

@@ -1,7 +1,7 @@
 //go:build unix
 
-// Week is the Go application of the trial that lives through an ordinary week. It keeps the default settings, but
-// for AtLeastOnce and the idle time of two kinds. testdata/week/shop.py has the same jobs in Python.
+// Week is the Go application of the trial that lives through an ordinary week. It says nothing about repeats, except
+// that a charge runs at most once. testdata/week/shop.py has the same jobs in Python.
 //
 // Its variables say which version it is:
 //
@@ -9,9 +9,9 @@
 //	WEEK_FUNCTION  if set, it has the endpoint gift
 //	WEEK_START     "slow" or "broken"
 //	WEEK_ADDR      the address of its web server
-//	WEEK_DIR       the directory of the ledger, the diary, the locks and the store
+//	WEEK_DIR       the directory of the diary, the locks and the store
 //	WEEK_INBOX     if set, its singleton also sends letters to an entity
-//	WEEK_PROCESS   its name in the ledger
+//	WEEK_PROCESS   its name in the diary
 package main
 
 import (
@@ -26,7 +26,10 @@ import (
 	"github.com/tandem-actors/tandem/service"
 )
 
-const slowStart = 4 * time.Second
+const (
+	slowStart  = 4 * time.Second
+	jobsAtOnce = 8
+)
 
 // An order is the argument of a job.
 type order interface {
@@ -63,20 +66,24 @@ func setUp[O order](ctx context.Context, node *cluster.Node) error {
 	case "broken":
 		return errors.New("this version is broken")
 	}
-	do := func(ctx context.Context, o O) (string, error) { return work(ctx, o.task()) }
-	tick := func(ctx context.Context, _ cluster.None) (string, error) { return work(ctx, task{Lock: "go-tick"}) }
-	endpoints := []cluster.Endpoint{
-		cluster.Func[O, string]("mail").Serve(do).AtLeastOnce(),
-		cluster.Func[O, string]("charge").Serve(do),
-		cluster.Func[cluster.None, string]("tick").Serve(tick).AtLeastOnce().WithSchedule(cluster.Schedule{Cron: "@every 2s"}),
+	do := func(ctx context.Context, o O) (string, error) { return work(ctx, node, o.task()) }
+	jobs := []cluster.Endpoint{
+		cluster.Func[O, string]("mail").Serve(do),
+		cluster.Func[O, string]("charge").Serve(do).AtMostOnce(),
 	}
 	if os.Getenv("WEEK_FUNCTION") != "" {
-		endpoints = append(endpoints, cluster.Func[O, string]("gift").Serve(do).AtLeastOnce())
+		jobs = append(jobs, cluster.Func[O, string]("gift").Serve(do))
 	}
-	if _, err := node.Spawn(ctx, "goshop", endpoints...); err != nil {
+	tick := cluster.Func[cluster.None, string]("tick").Serve(func(ctx context.Context, _ cluster.None) (string, error) {
+		return work(ctx, node, task{Lock: "go-tick"})
+	}).WithSchedule(cluster.Schedule{Cron: "@every 2s"})
+	if _, err := node.Spawn(ctx, "goshop", append(cluster.ShareLimit(jobsAtOnce, jobs...), tick)...); err != nil {
 		return err
 	}
-	mux := site[O]{node.Named("goshop")}.routes()
+	if _, err := node.Spawn(ctx, printerOf(process), printOut.Serve(printForEver)); err != nil {
+		return err
+	}
+	mux := site[O]{node}.routes()
 	if err := setUpActors(ctx, node, mux); err != nil {
 		return err
 	}
