@@ -41,6 +41,12 @@ def kill(session):
     eventually(has_another)
 
 
+def test_queue_without_options_stores_the_run(local):
+    run = Session.of("stored").add.queue(b"a")
+    assert not run.instance  # Only a run that starts at once has one by now.
+    assert run.result() == [b"a"]
+
+
 def test_a_queued_run_starts_its_key(local):
     session = Session.of("reminded / 100%")
     never = session.add.options(delay=3600).queue(b"never")

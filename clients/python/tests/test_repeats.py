@@ -72,6 +72,7 @@ def test_a_function_declares_what_its_user_has_said_and_overrides_its_app(of_app
         ({**LEAST, "retries": 3, "requeue_on_drain": True}, MOST, MOST),
         (LEAST, NOT_LEAST, NOT_LEAST),
         (LEAST, {"retries": 0}, {"retries": 0}),
+        ({"retries": 3, "requeue_on_drain": True}, {"retries": 0}, {"retries": 0}),
         (MOST, LEAST, LEAST),
         (MOST, {"retries": 2}, {"retries": 2}),
         ({"retries": 1, "prefetch": True}, {}, {"retries": 1}),

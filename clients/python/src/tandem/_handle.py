@@ -179,8 +179,8 @@ class _KeyCaller(Caller):
             raise RuntimeError(f"{self.key.title} would wait for itself: call self.{self.endpoint.name}(...)")
 
     async def _start_run(self, client: AsyncClient, message: Any, queue: bool) -> Run:
-        """Without options of the queue, a gateway starts a queued run at once, too, but checks no instance."""
-        if self._is_queued:  # It is for whichever instance the key has when the run is due.
+        """Only a run that starts at once checks the instance of the key."""
+        if queue or self._is_queued:  # It is for whichever instance the key has when the run is due.
             return await super()._start_run(client, message, queue)
         self._check_not_own()
         self.options = self.given  # Such a run is never repeated, and at_most_once would take it to the queue.

@@ -45,5 +45,5 @@ def _contradicted_by(options: Mapping[str, Any]) -> tuple[str, ...]:
     if _has_word_against(options):
         return (*WORDS, "retries", "requeue_on_drain")
     if options.get("retries") == 0:
-        return ("at_least_once",)
+        return ("at_least_once", "requeue_on_drain")
     return ("at_most_once",) if asks_for_retries(options) else ()
