@@ -14,9 +14,10 @@ import (
 // IsQueued reports whether a call of t queues its run, and does not wait for a worker.
 func (t Tool) IsQueued() bool { return t.Priority != nil || t.Group != "" }
 
-// order returns the priority, the group and the lease of t as a Spec. The group still has its placeholders.
+// order returns the options of the runs of t as a Spec. The group still has its placeholders.
 func (t Tool) order() job.Spec {
 	spec := job.Spec{Options: runopt.Options{Group: string(t.Group), Replace: t.Replace, LostAfter: time.Duration(t.LostAfter)}}
+	spec.AtMostOnce = t.AtMostOnce && t.IsQueued() // Other runs are never repeated.
 	if t.Priority != nil {
 		spec.Priority = *t.Priority
 	}

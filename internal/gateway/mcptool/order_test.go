@@ -7,7 +7,7 @@ import (
 
 func TestOrder_fillsTheGroupFromTheArguments(t *testing.T) {
 	t.Parallel()
-	tool := Tool{Description: "d", Detach: true, Args: Args{{"{version}"}}, Priority: new(5), Group: "deploy {site}", Replace: true, LostAfter: -1}
+	tool := Tool{Description: "d", Detach: true, Args: Args{{"{version}"}}, Priority: new(5), Group: "deploy {site}", Replace: true, LostAfter: -1, AtMostOnce: true}
 	o, err := tool.Prepare("deploy")
 	if err != nil {
 		t.Fatal(err)
@@ -16,7 +16,7 @@ func TestOrder_fillsTheGroupFromTheArguments(t *testing.T) {
 	if _, program, err := o.Argument(arguments); err != nil || len(program.Args) != 1 {
 		t.Errorf("the program gets %+v, %v", program, err)
 	}
-	if spec, err := o.Order(arguments); err != nil || spec.Priority != 5 || spec.Group != "deploy eu" || !spec.Replace || spec.LostAfter != -1 {
+	if spec, err := o.Order(arguments); err != nil || spec.Priority != 5 || spec.Group != "deploy eu" || !spec.Replace || spec.LostAfter != -1 || !spec.AtMostOnce {
 		t.Errorf("Order = %+v, %v", spec, err)
 	}
 	for arguments, want := range map[string]string{``: "missing", `null`: "missing", `{"site": ""}`: "empty", `{"site": "a\nb"}`: "one line"} {

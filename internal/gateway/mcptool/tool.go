@@ -74,6 +74,8 @@ type Tool struct {
 	Group Word `yaml:"group"`
 	// Replace makes a call cancel the older runs of its group.
 	Replace bool `yaml:"replace"`
+	// AtMostOnce keeps a run that [Tool.Priority] or [Tool.Group] has queued from starting again after a drain or a crash.
+	AtMostOnce bool `yaml:"at_most_once"`
 	// LostAfter is the lease of the run of a call, like 5m or never, and needs [Tool.Detach]. Default: that of its
 	// function or machine.
 	LostAfter runopt.LostAfter `yaml:"lost_after"`
@@ -170,13 +172,13 @@ func (t Tool) check(name string) error {
 func (t Tool) checkFrom() error {
 	allowed := Tool{
 		From: t.From, Only: t.Only, Prefix: t.Prefix, Timeout: t.Timeout, Allow: t.Allow, ActorAllows: t.ActorAllows,
-		Detach: t.Detach, Priority: t.Priority, Group: t.Group, Replace: t.Replace, LostAfter: t.LostAfter,
+		Detach: t.Detach, Priority: t.Priority, Group: t.Group, Replace: t.Replace, LostAfter: t.LostAfter, AtMostOnce: t.AtMostOnce,
 	}
 	switch err := identity.CheckName(t.From); {
 	case err != nil:
 		return fmt.Errorf("from: %w", err)
 	case !reflect.DeepEqual(t, allowed):
-		return errors.New("from: the server describes its tools itself; beside from, set nothing but only, prefix, timeout, detach, priority, group, replace, lost_after and allow")
+		return errors.New("from: the server describes its tools itself; beside from, set nothing but only, prefix, timeout, detach, priority, group, replace, at_most_once, lost_after and allow")
 	case len(t.Prefix) > maxName/2 || notInName().MatchString(t.Prefix):
 		return errors.New("prefix: give up to 32 letters of English, digits, underscores and hyphens")
 	}
