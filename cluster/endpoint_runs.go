@@ -86,7 +86,6 @@ func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {
 		plain, err := o.plain()
 		p.Defaults = plain.Over(&p.Defaults)
-		p.IsAtLeastOnce = p.Defaults.AtLeastOnce
 		if _, wrong := p.Defaults.Parse(); err == nil && wrong != nil { // An earlier default may contradict o.
 			err = fmt.Errorf("%w: %w", ErrMisuse, wrong)
 		}

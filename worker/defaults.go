@@ -9,7 +9,7 @@ type Defaults struct {
 	AtLeastOnce *bool `json:"at_least_once,omitempty"`
 	AtMostOnce  bool  `json:"at_most_once,omitempty"`
 
-	Retries    int    `json:"retries,omitempty"`     // how often a failed run is repeated
+	Retries    int    `json:"retries,omitempty"`     // how often a failed run is repeated; negative means AtMostOnce
 	RetryOn    string `json:"retry_on,omitempty"`    // like "error,timeout,drained,lost"
 	RetryDelay string `json:"retry_delay,omitempty"` // the first pause, like "5s"
 	DeployWait string `json:"deploy_wait,omitempty"` // the wait for a worker that can take the run, like "10m"
@@ -38,7 +38,7 @@ type wireDefaults struct {
 func (d Defaults) MarshalJSON() ([]byte, error) {
 	w := wireDefaults{plainDefaults: plainDefaults(d)}
 	if d.Retries != 0 || d.NoRetries {
-		w.Retries = &d.Retries
+		w.Retries = new(max(0, d.Retries))
 	}
 	if d.RequeueOnDrain || d.NoRequeueOnDrain {
 		w.RequeueOnDrain = &d.RequeueOnDrain

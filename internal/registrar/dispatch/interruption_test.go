@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// ofKind gives a run a kind, and the limits of a client that has set none.
-func ofKind(kind runopt.Kind) option {
+// plainOfKind gives a run a kind, and the limits of a client that has set none.
+func plainOfKind(kind runopt.Kind) option {
 	return func(a *queue.Add) { a.Waiting.Kind, a.Waiting.Limits = kind, new(queue.Limits) }
 }
 
@@ -32,7 +32,7 @@ func TestWork_Q30StartsAgainOnlyAfterAnInterruption(t *testing.T) {
 		a := w.join("a", "job")
 		for kind, want := range map[runopt.Kind][]string{runopt.Work: {journal.RunCanceled, journal.RunLost}, runopt.Call: nil, runopt.Stored07: nil} {
 			for _, state := range []string{journal.RunCanceled, journal.RunLost, journal.RunFailed, journal.RunDeadline, journal.RunOK} {
-				run := w.begins(a, w.add(ofKind(kind)))
+				run := w.begins(a, w.add(plainOfKind(kind)))
 				w.newTerm()
 				if got := w.endsAs(run, state); got != slices.Contains(want, state) {
 					w.Errorf("kind %d, after %s: it waits again: %t", kind, state, got)
@@ -45,7 +45,7 @@ func TestWork_Q30StartsAgainOnlyAfterAnInterruption(t *testing.T) {
 
 func TestWork_Q30OutlastsThreeLossesAndAnyNumberOfDrains(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, id := w.join("a", "job"), w.add(ofKind(runopt.Work))
+		a, id := w.join("a", "job"), w.add(plainOfKind(runopt.Work))
 		for losses := 1; losses <= 4; losses++ {
 			for range 2 {
 				run := w.begins(a, id)
@@ -67,7 +67,7 @@ func TestWork_Q30OutlastsThreeLossesAndAnyNumberOfDrains(t *testing.T) {
 
 func TestWork_Q30UsesItsRetriesForLossesAndNotForDrains(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, id := w.join("a", "job"), w.add(ofKind(runopt.Work), retries(1, 0))
+		a, id := w.join("a", "job"), w.add(plainOfKind(runopt.Work), retries(1, 0))
 		for i, state := range []string{journal.RunCanceled, journal.RunLost, journal.RunCanceled, journal.RunLost} {
 			if got := w.endsAs(w.begins(a, id), state); got != (i < 3) {
 				w.Fatalf("after attempt %d, it waits again: %t", i+1, got)
@@ -78,7 +78,7 @@ func TestWork_Q30UsesItsRetriesForLossesAndNotForDrains(t *testing.T) {
 
 func TestWork_Q15NeverStartsAgainAfterACancel(t *testing.T) {
 	inWorld(t, func(w *world) {
-		run := w.begins(w.join("a", "job"), w.add(ofKind(runopt.Work)))
+		run := w.begins(w.join("a", "job"), w.add(plainOfKind(runopt.Work)))
 		w.ask(cancels(run.ID))
 		w.newTerm()
 		w.endsAs(run, journal.RunLost)
@@ -102,7 +102,7 @@ func TestWork_Q13HasALeaseIfItIsRepeatedAndItsNodeEnforcesOne(t *testing.T) {
 			{queue.Plan{}, new(queue.Enforcement), 0},
 			{queue.Plan{AtLeastOnce: new(true)}, new(queue.Enforcement), 0},
 		} {
-			w.add(ofKind(runopt.Work), withPlan(c.plan))
+			w.add(plainOfKind(runopt.Work), withPlan(c.plan))
 			if got := w.takesWith(a, c.enforces).LostAfter; got != c.want {
 				w.Errorf("case %d: the lease is %v, want %v", i, got, c.want)
 			}
@@ -112,10 +112,10 @@ func TestWork_Q13HasALeaseIfItIsRepeatedAndItsNodeEnforcesOne(t *testing.T) {
 
 func TestWork_Q14WithoutALeaseIsNotRepeatedForMereSilence(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, id := w.join("a", "job"), w.add(ofKind(runopt.Work))
+		a, id := w.join("a", "job"), w.add(plainOfKind(runopt.Work))
 		w.begins(a, id)
-		w.silence(a)
 		w.queueState.detector.Resume(detector.Checkpoint{Silent: map[identity.UUID]time.Duration{a.Node.UUID: detector.MaxSilence}})
+		w.silence(a)
 		w.live(time.Minute)
 		w.is(journal.RunLost, id)
 	})
@@ -130,7 +130,7 @@ func TestInput_forbidsARepeatUnlessItIsOnlyItsEnd(t *testing.T) {
 		a := w.join("a", "job")
 		for _, plan := range []queue.Plan{{}, {Retries: new(2)}} {
 			for _, isEmpty := range []bool{false, true} {
-				id := w.add(ofKind(runopt.Work), withPlan(plan))
+				id := w.add(plainOfKind(runopt.Work), withPlan(plan))
 				run := w.begins(a, id)
 				if !w.notesInput(a.Node, queue.Input{Run: id, Version: run.Moves, IsEmpty: isEmpty}) {
 					w.Fatal("the input is refused")
@@ -147,7 +147,8 @@ func TestInput_forbidsARepeatUnlessItIsOnlyItsEnd(t *testing.T) {
 
 func TestInput_isRefusedForAnEarlierAttempt(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, b, id := w.join("a", "job"), w.join("b", "job"), w.add(ofKind(runopt.Work))
+		a, b := w.join("a", "job"), w.join("b", "job")
+		id := w.add(plainOfKind(runopt.Work))
 		first := w.begins(a, id)
 		w.endsAs(first, journal.RunLost)
 		second := w.begins(a, id)
@@ -160,7 +161,8 @@ func TestInput_isRefusedForAnEarlierAttempt(t *testing.T) {
 func TestUnique_Q31WaitsBehindTheRunOfASilentNode(t *testing.T) {
 	inWorld(t, func(w *world) {
 		unique := func(a *queue.Add) { a.Record.Run.Unique = "feed" }
-		a, b, id := w.join("a", "job"), w.join("b", "job"), w.add(unique)
+		a, b := w.join("a", "job"), w.join("b", "job")
+		id := w.add(unique)
 		run := w.begins(a, id)
 		w.silence(a)
 		next := w.add(unique)

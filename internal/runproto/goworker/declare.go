@@ -26,8 +26,6 @@ type Policy struct {
 	Defaults runopt.Plain
 	Schedule *Schedule
 	Err      error // The first mistake in it.
-
-	IsAtLeastOnce bool
 }
 
 // A SharedLimit is one limit for all endpoints whose policies point to it.
