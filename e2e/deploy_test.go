@@ -15,7 +15,7 @@ func TestDeploy_commandsQueueWorkBeforeItsCode(t *testing.T) {
 	t.Parallel()
 	pools := func(version string) string {
 		return "pools:\n" + pythonPool("shop", version) + pythonPool("who", version) + keyPool("cart", version) +
-			"  say: {command: [echo], endpoint: say, protocol: lines}\n"
+			"  say: {command: [echo], endpoints: [say], protocol: lines}\n"
 	}
 	r, gateway := startKeys(t, pools("one"))
 	command := func(args ...string) string {
@@ -31,7 +31,7 @@ func TestDeploy_commandsQueueWorkBeforeItsCode(t *testing.T) {
 		queue := func(args ...string) string {
 			return command(append([]string{"exec", way[0], way[1], "--queue"}, args...)...)
 		}
-		for _, unnamed := range [][]string{{"who"}, {"say", "hello"}} {
+		for _, unnamed := range [][]string{{"who"}, {"say", "--", "hello"}} {
 			command("wait", way[0], way[1], queue(unnamed...))
 		}
 		for _, target := range []string{"shop/extra", "entity:cart:x/extra"} {
