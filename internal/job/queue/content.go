@@ -38,6 +38,8 @@ type Content struct {
 	Run  identity.UUID `cbor:"1,keyasint"`
 	Data []byte        `cbor:"2,keyasint"`
 	Kind ContentKind   `cbor:"3,keyasint,omitempty"`
+	// Attempt is the one that has made it, counted from 1, or zero if that is unknown.
+	Attempt int `cbor:"7,keyasint,omitempty"`
 
 	// These fields of the run count only if the store does not have it yet.
 	By        string          `cbor:"4,keyasint,omitempty"`
@@ -46,7 +48,7 @@ type Content struct {
 }
 
 // A Piece is up to [MaxPart] bytes of a content. As a request, it asks the dispatcher to store it. The dispatcher refuses
-// it as [Invalid] if the run belongs to another node.
+// it as [Invalid] if the run belongs to another node, or has gone on to a later attempt.
 type Piece struct {
 	Content Content       `cbor:"1,keyasint"` // With the data of this piece.
 	Index   int           `cbor:"2,keyasint,omitempty"`
@@ -85,7 +87,8 @@ func (c *Content) Pieces(node identity.UUID) (all []*Piece) {
 	return all
 }
 
-// StoreContent stores c, which node has made, unless its run has gone to another node. It may be repeated.
+// StoreContent stores c, which node has made, unless its run has gone to another node or attempt. It may be
+// repeated.
 func (c *Client) StoreContent(ctx context.Context, node identity.NodeID, content *Content) error {
 	for _, p := range content.Pieces(node.UUID) {
 		_, err := c.Ask(ctx, p)

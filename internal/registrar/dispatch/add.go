@@ -84,8 +84,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 // accept stores a validated run and queues it. It resets the fields that only the queue may set, and keeps private
 // arguments out of the record. Once per leader term, it warns if the storage is temporary.
 //
-// The time that a run may spend in the queue counts from the timestamp in its sort key, which also gives it its
-// position (Q32). A run in a group goes behind the group's other runs.
+// The timestamp in the sort key of a run gives it its position (Q32). A run in a group goes behind the group's other runs.
 func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r := &a.Record.Run
 	r.State = journal.RunQueued

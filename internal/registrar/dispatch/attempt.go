@@ -78,7 +78,8 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	if template != nil && r.Attempt <= template.Run.Attempt {
 		r.Inherit(&template.Run)
 	}
-	isCanceled := a.cancel != nil || s.markers.cancelOf(r) != nil
+	cancel := s.cancelOfAssigned(a, r)
+	isCanceled := cancel != nil
 	// Drained says that nothing but the shutdown of its node stopped the run, which is untrue after a cancel.
 	r.Drained = r.Drained && !isCanceled
 	// Merge as the store will, so that the answers of this transaction agree with it.
@@ -86,7 +87,7 @@ func (s *queueState) endAttempt(end *store.Entry) (isRetried bool) {
 	wasOpen := stored != nil && stored.IsOpen()
 	var next *store.Entry
 	if wasOpen {
-		next = s.requeued(a, merged.Record)
+		next = s.requeued(a, merged.Record, cancel)
 	}
 	if mayRetry := wasOpen && !isCanceled; mayRetry && next == nil && template.wantsRetry(end.Record) {
 		// Store the record of the attempt separately, before the retry replaces it.

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/journal"
@@ -19,12 +20,26 @@ func (rd *round) storePiece(p *queue.Piece) queue.Answer {
 	if e := rd.runAt(c.Run); e != nil {
 		r = &e.Record.Run
 		isFromRequest := c.Kind == queue.OfArguments && r.Stored
-		if r.Node.UUID != p.Node || isFromRequest {
+		if isOfOtherAttempt(p, e) || isFromRequest {
 			return refusal(queue.Invalid, "that node does not have the %v of run %v", c.Kind, c.Run)
 		}
 	}
 	rd.writePiece(p, r)
 	return queue.Answer{}
+}
+
+// isOfOtherAttempt reports whether the stored run e shows that the attempt which has made p does not count. A run without
+// a node does not show that: the store may have lost its assignment, and the node's report will then replace e. Readers
+// take a result only if it is from the node of that report.
+func isOfOtherAttempt(p *queue.Piece, e *store.Entry) bool {
+	r, attempt := &e.Record.Run, p.Content.Attempt
+	switch {
+	case attempt > 0 && attempt < r.Attempt:
+		return true
+	case e.Restored && attempt > max(r.Attempt, 1): // The backup is older than that attempt.
+		return false
+	}
+	return r.Node.UUID != identity.UUID{} && r.Node.UUID != p.Node
 }
 
 // writePiece writes p, which belongs to the run r. It replaces a piece that the round has read.

@@ -5,12 +5,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -132,6 +134,45 @@ func TestResult_Q37IsTakenOnlyFromTheNodeOfItsRun(t *testing.T) {
 		if e := w.entries[queue.FetchPiece{Run: id}.ID()]; e.IsPinned() || e.Owner() != "alice" || e.Note.ResultOf.Run != id {
 			w.Errorf("the note is %+v, want one that ages for the run of alice", e.Note)
 		}
+	})
+}
+
+// resultOf returns the only piece of a result that the attempt run has made.
+func resultOf(run journal.Run, data string) *queue.Piece {
+	return (&queue.Content{Run: run.ID, Attempt: run.Attempt, Data: []byte(data)}).Pieces(run.Node.UUID)[0]
+}
+
+func TestResult_Q37IsTakenIfTheStoreHasLostTheAssignment(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b, id := w.join("a", "job"), w.join("b", "job"), w.add(retries(1, 0))
+		beforeFirst := w.backup()
+		first := w.begins(a, id)
+		beforeSecond := w.backup()
+		w.ask(w.ends(first, journal.RunFailed))
+		w.pass(time.Minute)
+		second := w.begins(b, id)
+		for _, restore := range []func(){beforeFirst, beforeSecond} {
+			restore()
+			w.expect(0, resultOf(second, "result"))
+			if got := w.content(id, queue.OfResult); string(got) != "result" {
+				w.Errorf("the result is %q", got)
+			}
+		}
+	})
+}
+
+func TestResult_Q37IsNotTakenFromAnEarlierAttempt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add(retries(1, runopt.OnLost))
+		first := w.begins(a, id)
+		w.ask(loses(first))
+		w.expect(queue.Invalid, resultOf(first, "early"))
+		w.live(2 * time.Minute)
+		second := w.begins(a, id)
+		w.expect(0, resultOf(second, "result"))
+		w.expect(queue.Invalid, resultOf(first, "late"))
+		second.Node.UUID, second.Attempt = identity.New(), 3
+		w.expect(queue.Invalid, resultOf(second, "of another node"))
 	})
 }
 

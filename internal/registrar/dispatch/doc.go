@@ -56,7 +56,7 @@
 //	    gone. A new term delays only the groups for which the store does not show that.
 //	Q9  The request of a run is removed when its last attempt begins, or the run ends.
 //	    It stays until the end if it is large, or the run may wait again. The requests of
-//	    assigned runs take at most half of the room.
+//	    assigned runs count as at most half of the room, however large they are.
 //	Q10 A run is accepted only for a name that the cluster has had, or that an
 //	    operator has declared. It waits for an actor that takes it, and fails only
 //	    if none has ever had its endpoint, and no Go actor that may have it is away.
@@ -105,8 +105,9 @@
 //	    the first mismatch, or from when all actors have refused an endpoint that none
 //	    has had. It never hastens a failure, and lasts at least five minutes into a new
 //	    term. Meanwhile, the run of an entity asks that entity again, ever less often.
-//	Q30 A run whose job snoozes waits again, and so does a drained one that has asked for
-//	    that. Neither uses up a retry or prolongs later pauses, and a cancel prevents both.
+//	Q30 A run whose job snoozes waits again. By default, so does queued work after each
+//	    drain and, if it has no retries, after three losses; see package runopt. None of
+//	    these uses up a retry or prolongs later pauses, and a cancel prevents them all.
 //	Q31 A start that is unique while it waits gets only a run that no node has. No start
 //	    gets a canceled or overdue one, or that of a silent node. The new run then follows
 //	    the holder of the text, and begins when the last attempt of that is gone.
@@ -122,9 +123,10 @@
 //	Q36 A run is accepted only if all servers have its MinRelease. An older dispatcher
 //	    does not start it, and keeps its options and its position in its group. A cancel
 //	    or its expiry still ends it.
-//	Q37 A result that is too large for its record is stored in pieces, and only for the node
-//	    of its run. The large request of a run that has not succeeded becomes the pieces of
-//	    its arguments, without variables and input, unless the run is private.
+//	Q37 A result that is too large for its record is stored in pieces, unless the store has
+//	    its run on another node or in a later attempt. The large request of a run that has not
+//	    succeeded becomes the pieces of its arguments, without variables and input, unless
+//	    the run is private.
 //	Q38 The commit of a final end answers the clients that wait for it. They get the end
 //	    only if it is the whole report of the run's node. Others are sent to that node.
 //

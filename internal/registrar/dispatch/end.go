@@ -179,6 +179,8 @@ func (s *queueState) replace() {
 			a := s.assigned.of(id)
 			c.ID, c.Run = identity.New(), id
 			a.cancel = new(c)
+			// The newer run may be gone before the next leader looks at the group.
+			s.retries.forbid(id, a.cancel)
 			s.assigned.sendCancel(a)
 			if s.uniques.has(id) { // The round has not read the run, which a bulk change does.
 				s.bulk.start(&bulkChange{ids: []identity.UUID{id}, isInOrder: true, apply: func(e *store.Entry) bool {

@@ -16,6 +16,10 @@ import (
 const (
 	// returnPause is the least time for which a returned run of an entity is delayed. Up to three times as much is added.
 	returnPause = time.Second
+	// Limit (runs): Pause before a run asks again an entity that has not taken it: it grows up to {}.
+	maxReturnPause = time.Minute
+	// movesPerPause is how much the version of a run grows, in about eight returns, until its pause gains a returnPause.
+	movesPerPause = 32
 	// Limit (runs): Pause before a run asks again an entity that has rejected it: it grows up to {}, and up to half is added
 	// at random.
 	maxRejectedPause = 30 * time.Second
@@ -36,10 +40,13 @@ func (pt *poolTable) checkKind(a *queue.Add) queue.Answer {
 	return queue.Answer{}
 }
 
-// delayReturned delays the returned run e if it is that of an entity, so that the runs of other keys can pass it.
+// delayReturned delays the returned run e if it is that of an entity, so that the runs of other keys can pass it. The pause
+// grows as the run keeps returning, because each return raises its version, which has a limit. The time since its request
+// would not do, since a run may have waited for a month before its first try.
 func (rd *round) delayReturned(e *store.Entry) {
 	if lease.IsEntity(e.Record.Run.Actor.Name) {
-		rd.delay(e, returnPause+rand.N(3*returnPause))
+		least := min(returnPause*time.Duration(1+max(e.Record.Run.Moves, 0)/movesPerPause), maxReturnPause/4)
+		rd.delay(e, least+rand.N(3*least))
 	}
 }
 

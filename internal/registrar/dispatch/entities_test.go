@@ -53,6 +53,19 @@ func TestEntities_Q25ShareAQueueAndKeepTheirNames(t *testing.T) {
 	})
 }
 
+func TestEntities_aRunThatKeepsReturningPausesLonger(t *testing.T) {
+	inWorld(t, func(w *world) {
+		id, host := w.add(forCart("a"), checked), w.joinHost()
+		for range 200 {
+			w.pass(maxReturnPause)
+			w.ask(returns(w.ask(wantsCarts(host)).Assigned[0].Run))
+		}
+		if pause := w.entries[id].Waiting.Pause; pause < maxReturnPause/4 || pause > maxReturnPause {
+			w.Errorf("it pauses for %v", pause)
+		}
+	})
+}
+
 func TestEntities_aBlamelessReturnIsNotDelayed(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.add(forCart("a"), checked)

@@ -187,7 +187,7 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 		}
 	}
 	for _, x := range callsOf[*queue.Exchange](calls) {
-		if len(x.Requeues) == 0 && !hasSnooze(x.Ended) && !slices.ContainsFunc(x.Returned, isLateMismatch) {
+		if len(x.Requeues) == 0 && !mayRequeue(x.Ended) && !slices.ContainsFunc(x.Returned, isLateMismatch) {
 			continue
 		}
 		if err := s.readKeptCancels(ctx, x.Node.UUID); err != nil {

@@ -59,7 +59,7 @@ func newLossMonitor(cfg *Config, rd *round, o *order.Machine, d *detector.Machin
 // may go without renewing the run's lease (LostAfter), and its timeout (KilledAfter). If r is not known to have
 // started, its node may still start it within BeginWithin, so the timeout counts from then.
 func (lm *lossMonitor) watch(r *journal.Run) {
-	// Attempt counts from 1, but is 0 for a run without retries. Retry counts from 0.
+	// Attempt counts from 1, but may be 0 for a run that cannot be repeated. Retry counts from 0.
 	run := detector.Run{ID: r.ID, Node: r.Node.UUID, Retry: max(r.Attempt-1, 0), LostAfter: r.LostAfter, KilledAfter: r.KilledAfter}
 	if r.Begun.IsZero() {
 		run.BeginsWithin = queue.BeginWithin
@@ -201,7 +201,7 @@ func (s *queueState) nameCancel(end *journal.RunRecord) {
 	}
 	cancels := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
 	if a := s.assigned.of(r.ID); a != nil {
-		cancels = append(cancels, a.cancel, s.markers.cancelOf(r))
+		cancels = append(cancels, a.cancel, a.lateCancel, s.markers.cancelOf(r))
 	}
 	queue.CrossCancelIn(end, cancels...)
 }

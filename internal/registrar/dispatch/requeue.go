@@ -56,24 +56,24 @@ func (rt *retryTable) restore(q *queue.Requeue) {
 	rt.reserved += t.cost()
 }
 
-// cancelOfSnoozed returns a cancel of the run of a, or nil. It includes those that still wait for its node, because a
-// client does not tell the queue when it cancels a run without a retry left.
-func (s *queueState) cancelOfSnoozed(a *assignment, r *journal.Run) *queue.Cancel {
+// cancelOfAssigned returns a cancel of the run of a, or nil. It includes those that still wait for its node, because a
+// client may not have told the queue, for example if the run had no retry left.
+func (s *queueState) cancelOfAssigned(a *assignment, r *journal.Run) *queue.Cancel {
 	kept := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
 	return cmp.Or(a.cancel, a.lateCancel, s.markers.cancelOf(r), cmp.Or(kept...))
 }
 
 // requeued returns the entry with which the run of a waits again if the attempt end uses up no retry, and otherwise nil.
-// A canceled run that has snoozed gets an entry with that cancel, and so ends in the queue in its canceller's name.
-func (s *queueState) requeued(a *assignment, end *journal.RunRecord) *store.Entry {
+// cancel is that of the run, or nil. A run that has snoozed gets an entry with it, and so ends in the queue in its
+// canceller's name.
+func (s *queueState) requeued(a *assignment, end *journal.RunRecord, cancel *queue.Cancel) *store.Entry {
 	r, t := &end.Run, s.retries.of(a.run.ID)
 	if t.request() == nil || r.Moves != t.Run.Moves+queue.ReportVersionStep {
 		return nil
 	}
 	if !queue.IsSnooze(end) {
-		return s.afterInterruption(a, t, end)
+		return s.afterInterruption(t, end, cancel != nil)
 	}
-	cancel := s.cancelOfSnoozed(a, r)
 	if end.NoRetry && cancel == nil {
 		return nil
 	}
@@ -84,10 +84,9 @@ func (s *queueState) requeued(a *assignment, end *journal.RunRecord) *store.Entr
 	return next
 }
 
-// afterInterruption is like requeued for an attempt that has not snoozed. t is the template of a.
-func (s *queueState) afterInterruption(a *assignment, t *retryTemplate, end *journal.RunRecord) *store.Entry {
+// afterInterruption is like requeued for an attempt that has not snoozed. t is the template of its run.
+func (s *queueState) afterInterruption(t *retryTemplate, end *journal.RunRecord, isCanceled bool) *store.Entry {
 	r := &end.Run
-	isCanceled := a.cancel != nil || s.markers.cancelOf(r) != nil
 	switch {
 	case isCanceled, !t.allowsRepeat(end), r.Attempt >= queue.MaxAttempts:
 		return nil
@@ -130,9 +129,10 @@ func (rt *retryTable) listAttempt(r *journal.Run, last journal.Attempt) *[]journ
 	return new(all[excess:])
 }
 
-func hasSnooze(ends []journal.RunRecord) bool {
+// mayRequeue reports whether any of ends is a snooze, a drain or a loss.
+func mayRequeue(ends []journal.RunRecord) bool {
 	for i := range ends {
-		if queue.IsSnooze(&ends[i]) {
+		if r := &ends[i].Run; queue.IsSnooze(&ends[i]) || r.Drained || r.State == journal.RunLost {
 			return true
 		}
 	}

@@ -145,7 +145,8 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 	rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: forRetry, Kept: kept, Rules: rules})))
 }
 
-// setRetries sets how often r may be retried. Only runs with retries number their attempts, starting at 1.
+// setRetries sets how often r may be retried. A run with retries numbers its attempts, starting at 1. prepareAttempt
+// does the same for one that is repeated only after a drain or a loss.
 func setRetries(r *journal.Run, retries int) {
 	r.Retries = retries
 	if retries > 0 {

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"testing"
@@ -288,5 +289,40 @@ func TestRetry_costsNoReadAfterASuccess(t *testing.T) {
 		}
 		w.is(journal.RunOK, id)
 		w.hasParts(0)
+	})
+}
+
+func TestRetry_Q15NeverFollowsACancelThatIsKeptForItsNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, omar := w.join("a", "job"), identity.ActorID{Name: "omar", UUID: identity.New()}
+		isWork := func(a *queue.Add) { a.Waiting.Kind = runopt.Work }
+		for how, end := range map[string]func(journal.Run) queue.Request{
+			"loss":          loses,
+			"reported loss": func(r journal.Run) queue.Request { r.Ended = time.Now(); return w.ends(r, journal.RunLost) },
+			"drain":         func(r journal.Run) queue.Request { r.Drained = true; return w.ends(r, journal.RunCanceled) },
+		} {
+			for _, n := range []int{0, 1} {
+				options := []option{isWork, retries(1, 0)}[:1+n]
+				run := w.begins(a, w.add(options...))
+				c := &queue.Cancel{ID: identity.New(), Run: run.ID, By: omar}
+				w.cfg.KeptCancels = func(context.Context, identity.UUID) ([]journal.KeptCancel, error) {
+					return []journal.KeptCancel{c.KeptFor(run.Node)}, nil
+				}
+				w.ask(end(run))
+				if r := w.run(run.ID); !r.IsOver() || r.Canceller != omar || r.Drained {
+					w.Fatalf("after a %s with %d retries, the run is %s", how, n, r.Verdict())
+				}
+			}
+		}
+	})
+}
+
+func TestRetry_Q15NeverFollowsAReplacementWhoseRunIsGone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		run := w.begins(w.join("a", "job"), w.add(inGroup, retries(1, runopt.OnLost)))
+		w.ask(cancels(w.add(inGroup, func(a *queue.Add) { a.Waiting.Replace = true })))
+		w.newTerm()
+		w.ask(loses(run))
+		w.is(journal.RunLost, run.ID)
 	})
 }

@@ -65,8 +65,8 @@ func (u *usage) count(e *store.Entry, sign int64) {
 // weightIn returns a weight that no waiting run of subqueue exceeds. So a round knows how many fit before it reads them.
 func (u *usage) weightIn(subqueue queue.Subqueue) int { return cmp.Or(u.largest[subqueue], maxWeight) }
 
-// bytes returns how much of the room of the queue is taken. The requests of assigned runs take at most half of it, so that
-// the room does not limit how many runs can work (Q9). The memory of the nodes bounds those requests.
+// bytes returns how much of the room of the queue is taken. The requests of assigned runs count as at most half of it,
+// so that the room does not limit how many runs can work (Q9). The memory of the nodes bounds those requests.
 func (s *queueState) bytes() int64 {
 	room, _ := s.cfg.Room()
 	return s.usage.total + min(s.retries.reservedBytes(), room/2) + s.needed().Sum()

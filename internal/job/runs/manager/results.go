@@ -50,7 +50,9 @@ func (m *Manager) storeLarge(r *run, a *answer) {
 
 // hold keeps data until the history has it. The node takes no runs while it holds more than [Limits].Memory. m.mu is held.
 func (m *Manager) hold(r *run, kind queue.ContentKind, data []byte) {
-	r.large = &queue.Content{Run: r.id, Kind: kind, Data: data, By: r.Run.By, Batch: r.Run.Batch, Ancestors: r.Run.Ancestors}
+	r.large = &queue.Content{
+		Run: r.id, Kind: kind, Data: data, Attempt: max(r.Run.Attempt, 1), By: r.Run.By, Batch: r.Run.Batch, Ancestors: r.Run.Ancestors,
+	}
 	m.unstored = append(m.unstored, r)
 	m.heldBytes += len(data)
 }
