@@ -25,8 +25,8 @@ func failuresCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "failures [GROUP]",
 		Short: "Group failed runs and calls by function, cause and machine",
-		Long: `Group the runs, earlier attempts and calls that failed, timed out or were lost in the last day.
-With the id of a GROUP, list its newest runs.
+		Long: `Group the runs, earlier attempts and calls that failed, timed out or were lost in the last day,
+and the runs that a drain has ended for good. With the id of a GROUP, list its newest runs.
 
 OPEN counts failed calls, and the runs that nobody has retried. HERE says how many of the
 function's runs failed on that machine, for any cause, and ELSEWHERE on the other machines.

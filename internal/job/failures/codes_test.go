@@ -53,7 +53,7 @@ func TestCodes_leaveEarlierIDsTheirMeaning(t *testing.T) {
 		k, _ := keyOf(&g.Runs[0].Run, Cause{})
 		q := asAdmin
 		q.Group = key{name: k.name, machine: k.machine, state: k.state, pattern: pattern}.hash()
-		if r := report(t, s, q); r.Total != 2 || len(r.Groups) != 1 || len(s.openRuns(q, identity.UUID{}).Open) != 2 {
+		if r := report(t, s, q); r.Total != 2 || len(r.Groups) != 1 || len(s.openRuns(q, identity.UUID{}, false).Open) != 2 {
 			t.Errorf("the id that release 0.6.0 has for %q selects %+v", pattern, r)
 		}
 	}

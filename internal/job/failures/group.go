@@ -169,8 +169,12 @@ func (s *grouping) largest() (listed []*Group, others int) {
 
 func (f *FailedRun) isRetried() bool { return f.RetriedAs != identity.UUID{} }
 
-// isCanceled reports whether somebody has canceled the run before or just after it timed out or was lost.
-func (f *FailedRun) isCanceled() bool { return f.Canceller.Name != "" }
+// isCanceled reports whether somebody has canceled the run before or just after it timed out or was lost. The node
+// whose drain has ended a run does not count.
+func (f *FailedRun) isCanceled() bool { return f.Canceller.Name != "" && !f.Drained }
+
+// isUnwanted reports whether run has ended as canceled for another reason than a drain, which is no failure.
+func isUnwanted(run *journal.Run) bool { return run.State == journal.RunCanceled && !run.Drained }
 
 // recordID returns the id under which the history keeps the details of f.
 func (f *FailedRun) recordID() identity.UUID {

@@ -35,9 +35,12 @@ var ordinal = lazy.Regexp(`(?i)\b(error:?) \d+ of <n>`)
 func keyOf(run *journal.Run, c Cause) (k key, message string) {
 	message = messageOf(run)
 	k = key{name: NameOf(run.Actor.Name, run.Endpoint), machine: run.Actor.Node.Name, state: run.State, kind: c.Type, pattern: generalize(message)}
-	if run.State == journal.RunCanceled {
+	switch {
+	case isUnwanted(run):
 		k.kind = "canceled by " + run.Canceller.Name
-	} else if c.Line != "" {
+	case run.State == journal.RunCanceled:
+		k.kind = "interrupted by a drain, and not started again"
+	case c.Line != "":
 		// A program has no error type, so its message, such as the exit status, takes that place.
 		k.kind, k.pattern = message, generalize(c.pattern)
 		message = c.Line

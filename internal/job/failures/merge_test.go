@@ -116,7 +116,7 @@ func countsOf(t *testing.T, m *memory) map[string]int {
 		if len(opened) != 1 || opened[0].Count != g.Count || opened[0].ID != g.ID || opened[0].Error != g.Error || !journal.IsID(g.ID) {
 			t.Errorf("%s, %q has %d failures, but opens as %+v", g.ID, g.Error, g.Count, opened)
 		}
-		if a := s.openRuns(q, identity.UUID{}); len(a.Open) != g.Count {
+		if a := s.openRuns(q, identity.UUID{}, false); len(a.Open) != g.Count {
 			t.Errorf("%q has %d failures, but a retry takes %d", g.Error, g.Count, len(a.Open))
 		}
 	}
@@ -209,7 +209,7 @@ func TestMerge_anIDKeepsItsMeaningWhenMoreFailuresArrive(t *testing.T) {
 		{Query{Filter: Filter{Group: three.Groups[0].ID}}, 5},
 		{Query{Filter: Filter{Group: "bcc8c9f75075"}}, 1}, // Release 0.6.0 has this id for the failure of ann.
 	} {
-		if shown, retried := report(t, s, tt.q).Total, len(s.openRuns(tt.q, identity.UUID{}).Open); shown != tt.want || retried != tt.want {
+		if shown, retried := report(t, s, tt.q).Total, len(s.openRuns(tt.q, identity.UUID{}, false).Open); shown != tt.want || retried != tt.want {
 			t.Errorf("%+v shows %d failures and retries %d, want %d", tt.q, shown, retried, tt.want)
 		}
 	}

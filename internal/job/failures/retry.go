@@ -55,16 +55,22 @@ func (c Client) Retry(ctx context.Context, q Query, me string, r batches.Retry) 
 		return result, err
 	}
 	var open batches.FailedRuns
-	repeated := 0
+	repeated, unwanted := 0, 0
 	for cursor := (identity.UUID{}); ; {
-		a, err := c.ask(ctx, question{Query: q, OpenBefore: &cursor})
+		// No index tells drained runs from other canceled ones, of which there may be millions. This reaches at least
+		// as far as a report does.
+		skipsDrained := unwanted >= maxRead
+		if skipsDrained {
+			result.Doubt = "there are too many canceled runs to find all that a drain has ended; narrow the search by owner or time"
+		}
+		a, err := c.ask(ctx, question{Query: q, OpenBefore: &cursor, SkipsDrained: skipsDrained})
 		if err != nil {
 			return result, err
 		}
 		for i := range a.Open {
 			open.Add(&a.Open[i])
 		}
-		repeated += a.Retried
+		repeated, unwanted = repeated+a.Retried, unwanted+a.Unwanted
 		result.Matched += a.Retried + len(a.Open)
 		if cursor = a.Next; cursor == (identity.UUID{}) {
 			break
@@ -81,13 +87,25 @@ func (c Client) Retry(ctx context.Context, q Query, me string, r batches.Retry) 
 
 // openRuns returns one page of the runs for a retry. It refuses if a read is incomplete, because a run that was already
 // retried could then be retried again.
-func (s *Source) openRuns(q Query, before identity.UUID) (a answer) {
+func (s *Source) openRuns(q Query, before identity.UUID, skipsDrained bool) (a answer) {
 	x := s.newSearch(q, pageSize)
 	x.bytesLeft = math.MaxInt // The size of the page is the bound.
 	if q.Group == "" {
 		x.reader = Reader{} // No cause is needed.
 	}
-	page, next, _ := x.page(s.Store.Scan, runs.CallStates, before)
+	states := runs.CallStates
+	if !skipsDrained {
+		states += "," + journal.RunCanceled
+	}
+	scan := func(q journal.RunQuery) journal.RunList {
+		list := s.Store.Scan(q)
+		for i := range list.Runs {
+			a.Unwanted += count(isUnwanted(&list.Runs[i]))
+		}
+		return list
+	}
+	page, next, _ := x.page(scan, states, before)
+	page = slices.DeleteFunc(page, func(r journal.Run) bool { return isUnwanted(&r) })
 	failed := slices.DeleteFunc(failuresIn(page, x.retries(page)), func(f FailedRun) bool {
 		return f.isAttempt || f.isCanceled() || !matches(q.Machine, f.Actor.Node.Name)
 	})
@@ -102,7 +120,7 @@ func (s *Source) openRuns(q Query, before identity.UUID) (a answer) {
 		// Only the fields that decide whether and in which order a run is retried are sent.
 		a.Open = append(a.Open, journal.Run{
 			ID: f.ID, By: f.By, Batch: f.Batch, Group: f.Group, State: f.State, Reason: clipMessage(f.Reason),
-			Begun: f.Begun, Ended: f.Ended, NeverBegun: f.NeverBegun,
+			Begun: f.Begun, Ended: f.Ended, NeverBegun: f.NeverBegun, Drained: f.Drained,
 		})
 	})
 	if len(x.doubts) > 0 {

@@ -145,19 +145,26 @@ func (x *search) readFailures(ctx context.Context, scan func(journal.RunQuery) j
 }
 
 // readAttempts groups the failed attempts of runs that are open or were canceled. A run with many retries can fail for
-// days before it ends.
+// days before it ends. It also groups the runs that a drain has ended for good, which only this scan meets. The totals leave
+// these out, because they say nothing about a function on a machine.
 func (x *search) readAttempts(ctx context.Context) {
 	const states = journal.RunQueued + "," + journal.RunRunning + "," + journal.RunUnknown + "," + journal.RunCanceled
 	var cursor identity.UUID
 	for i := 0; i < x.maxPages && ctx.Err() == nil; i++ {
 		page, next, _ := x.page(x.scanRuns, states, cursor)
-		x.group(slices.DeleteFunc(failuresIn(page, nil), func(f FailedRun) bool { return !f.isAttempt || f.Ended.Before(x.q.Since) }))
+		drained := slices.DeleteFunc(slices.Clone(page), func(r journal.Run) bool { return !r.Drained })
+		x.group(slices.DeleteFunc(failuresIn(page, x.retries(drained)), func(f FailedRun) bool {
+			if f.isAttempt {
+				return f.Ended.Before(x.q.Since)
+			}
+			return f.State != journal.RunCanceled || !f.Drained
+		}))
 		cursor = next
 		if cursor == (identity.UUID{}) {
 			return
 		}
 	}
-	x.doubt("there are too many open or canceled runs to read all of their earlier attempts")
+	x.doubt("there are too many open or canceled runs to find all earlier attempts, and all runs that a drain has ended")
 }
 
 // group adds those of failed to their groups that are on the machine of the query. It modifies failed.

@@ -202,17 +202,17 @@ func TestReport_countsEachKindOfFailureAndARetryTakesOnlyOpenRuns(t *testing.T) 
 
 	m.add(1, "bad", "no GPU") // It is newer than the report.
 	q.Group, q.Until = g.ID, r.Until
-	a := s.openRuns(q, identity.UUID{})
+	a := s.openRuns(q, identity.UUID{}, false)
 	open := len(a.Open)
 	for a.Next != (identity.UUID{}) {
-		a = s.openRuns(q, a.Next)
+		a = s.openRuns(q, a.Next, false)
 		open += len(a.Open)
 	}
 	if open != g.Retryable {
 		t.Errorf("a retry takes %d runs, want %d", open, g.Retryable)
 	}
 	m.failure = errors.New("the store is down")
-	if a := s.openRuns(q, identity.UUID{}); len(a.Open) > 0 || a.Refusal == "" {
+	if a := s.openRuns(q, identity.UUID{}, false); len(a.Open) > 0 || a.Refusal == "" {
 		t.Errorf("without knowing the retries, it takes %d runs, and says %q", len(a.Open), a.Refusal)
 	}
 }
@@ -282,4 +282,35 @@ func FuzzAnswer_canBeDecoded(f *testing.F) {
 			t.Errorf("the answer is %x", encoded)
 		}
 	})
+}
+
+func TestReport_hasTheRunsThatADrainHasEnded(t *testing.T) {
+	t.Parallel()
+	var m memory
+	canceledBy := func(who string) func(*journal.RunRecord) {
+		return func(r *journal.RunRecord) {
+			r.Run.State, r.Run.Canceller.Name, r.Run.Drained = journal.RunCanceled, who, who == "a"
+		}
+	}
+	m.add(3, "a", "its node was drained", canceledBy("a"))
+	m.add(1, "a", "its node was drained", canceledBy("a"), m.retriedBy("alice"))
+	m.add(2, "a", "enough", canceledBy("alice"))
+	m.add(5, "b", "")
+	s := NewSource(&m, nil)
+	r := report(t, s, asAdmin)
+	if r.Total != 4 || len(r.Groups) != 1 || len(r.Attention) > 0 {
+		t.Fatalf("got %+v", r)
+	}
+	g, q := r.Groups[0], asAdmin
+	if g.Retryable != 3 || g.Retried != 1 || g.Error != "interrupted by a drain, and not started again: its node was drained" {
+		t.Errorf("the group is %+v", g)
+	}
+	for _, q.Group = range []string{"", g.ID} {
+		if a := s.openRuns(q, identity.UUID{}, false); len(a.Open) != 3 || !a.Open[0].Drained || a.Unwanted != 2 {
+			t.Errorf("a retry gets %+v", a)
+		}
+	}
+	if a := s.openRuns(q, identity.UUID{}, true); len(a.Open)+a.Unwanted > 0 {
+		t.Errorf("beyond its limit, a retry reads %+v", a)
+	}
 }

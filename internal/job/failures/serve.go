@@ -25,6 +25,8 @@ type question struct {
 	OpenBefore *identity.UUID `cbor:"3,keyasint"`
 	// RetryIDs asks for the retries of runs, by [queue.RetryID].
 	RetryIDs []identity.UUID `cbor:"4,keyasint,omitempty"`
+	// SkipsDrained leaves the runs that a drain has ended out of the page, so that no canceled run has to be read.
+	SkipsDrained bool `cbor:"5,keyasint,omitempty"`
 }
 
 type answer struct {
@@ -35,6 +37,8 @@ type answer struct {
 	Next    identity.UUID `cbor:"5,keyasint,omitzero"`
 
 	RetriedAs []identity.UUID `cbor:"6,keyasint,omitempty"` // The new run or zero, for each of RetryIDs.
+
+	Unwanted int `cbor:"7,keyasint,omitempty"` // How many runs were read for the page that somebody has canceled.
 }
 
 // maxQuestions is how many questions a registrar works on at a time. Further ones wait in its connection.
@@ -59,7 +63,7 @@ func (s *Source) answer(ctx context.Context, data []byte) []byte {
 	// Decoding may add nanoseconds, which would select the runs of another millisecond.
 	q.Query.Until = q.Query.Until.Round(time.Microsecond)
 	if q.OpenBefore != nil {
-		return queue.Marshal(s.openRuns(q.Query, *q.OpenBefore))
+		return queue.Marshal(s.openRuns(q.Query, *q.OpenBefore, q.SkipsDrained))
 	}
 	report, err := s.Report(ctx, q.Query)
 	if err != nil {
