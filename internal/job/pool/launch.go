@@ -176,10 +176,10 @@ func (p *Pool) acceptHello(w *proc, f *worker.Frame) error {
 	if n := w.cfg.Concurrency; n > 1 && !w.has(worker.FeatureConcurrent) {
 		return fmt.Errorf("it runs one job at a time, but the pool has concurrency: %d; update its library (tandem worker helper prints the current one), or leave that setting out", n)
 	}
-	// The runs of a pool with one worker for each key bypass the registrars' queue, which is what applies defaults and
-	// schedules.
+	// Calls to a pool with one worker for each key bypass the registrars' queue, which is what applies defaults. A declared
+	// schedule would name no key.
 	if w.cfg.PerKey && len(f.Defaults)+len(f.Schedules) > 0 {
-		return errors.New("it declares defaults or schedules, but the runs of a pool with per_key do not wait in the queue; leave them out")
+		return errors.New("it declares defaults or schedules, which a pool with per_key cannot have; leave them out, and give the options with each run or schedule")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -22,7 +22,7 @@ import (
 // not. The error matches [cluster.ErrNotFound] or [cluster.ErrNoEndpoint] if no actor can do the work. If another run
 // has the [job.Spec.Key], Queue returns that one.
 //
-// A run of an entity, an actor that exists once for each key, is queued only if its options need that. Otherwise Queue
+// A call of an entity, an actor that exists once for each key, is queued only if its options need that. Otherwise Queue
 // starts it as [Starter.Start] does.
 func (s Starter) Queue(ctx context.Context, name string, spec job.Spec) (journal.Run, error) {
 	// Clients must not reach the endpoints that are reserved for nodes.
