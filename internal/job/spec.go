@@ -54,17 +54,10 @@ type Spec struct {
 	Parent    identity.UUID   `cbor:",omitzero"`
 	Ancestors journal.Lineage `cbor:",omitempty"`
 
-	Inputs Inputs `cbor:",omitzero"`
+	Inputs queue.Inputs `cbor:",omitzero"`
 	// HideResults lets the job learn only how After has ended, because its starter may not read that work.
 	HideResults bool          `cbor:",omitempty"`
 	Reach       actorname.Set `cbor:",omitempty"` // Replace leaves the runs of other actors alone.
-}
-
-// Inputs names the work for which the original of a retry has waited. The retry reads its results, but does not wait.
-type Inputs struct {
-	ID           identity.UUID `json:"id"` // Of a run, a list or a batch.
-	IsTree       bool          `json:"tree,omitempty"`
-	HasSucceeded bool          `json:"ok,omitempty"` // Otherwise its end is not known.
 }
 
 // SetKey makes s start at most one run in the cluster for this key of this owner. request covers all that must be
@@ -122,7 +115,7 @@ func (s *Spec) CheckRun() error {
 // NeedsQueue reports whether only a queued run can do what s says.
 func (s *Spec) NeedsQueue() bool {
 	setsOrder := s.Priority != 0 || s.Group != "" || s.Replace
-	hasPlan := s.Plan() != nil || s.Inputs != Inputs{}
+	hasPlan := s.Plan() != nil || s.Inputs != queue.Inputs{}
 	return setsOrder || s.AtOnce != 0 || hasPlan
 }
 

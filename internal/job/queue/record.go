@@ -2,6 +2,7 @@ package queue
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
@@ -31,6 +32,25 @@ func RetryID(run identity.UUID, by string) (id identity.UUID) {
 	copy(id[6:], sum[:])
 	id[6] |= 0x80 // Earlier releases tell it from a run by this bit.
 	return id
+}
+
+// Inputs names the work for which the original of a retry has waited. The retry reads its results, but does not wait.
+type Inputs struct {
+	ID           identity.UUID `json:"id"` // Of a run, a list or a batch.
+	IsTree       bool          `json:"tree,omitempty"`
+	HasSucceeded bool          `json:"ok,omitempty"` // Otherwise its end is not known.
+}
+
+// InputsIn returns the inputs in the options of record, which package runs writes. They are zero unless the run is the
+// retry of a step.
+func InputsIn(record *journal.RunRecord) Inputs {
+	var options struct {
+		Inputs Inputs `json:"inputs"`
+	}
+	if record.Run.Repeats != (identity.UUID{}) {
+		_ = json.Unmarshal(record.Options, &options) // A record may lack them.
+	}
+	return options.Inputs
 }
 
 // RetryRecord returns the record which says that again repeats an earlier run. Its result is the id of again.

@@ -36,8 +36,8 @@ type options struct {
 
 	LargeArgs bool `json:"large_args,omitempty"` // See [HasLargeArguments].
 
-	Inputs      job.Inputs `json:"inputs,omitzero"`
-	HideResults bool       `json:"hide_results,omitempty"`
+	Inputs      queue.Inputs `json:"inputs,omitzero"` // See [queue.InputsIn].
+	HideResults bool         `json:"hide_results,omitempty"`
 
 	IsProgram bool     `json:"program,omitempty"`
 	Merge     bool     `json:"merge,omitempty"`
@@ -142,7 +142,7 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 		spec.After = run.After
 	} else if run.After != (identity.UUID{}) {
 		spec.AfterTree = false
-		spec.Inputs = job.Inputs{ID: run.After, IsTree: o.AfterTree, HasSucceeded: !run.Begun.IsZero() || run.Attempts != nil}
+		spec.Inputs = queue.Inputs{ID: run.After, IsTree: o.AfterTree, HasSucceeded: !run.Begun.IsZero() || run.Attempts != nil}
 	}
 	if !o.IsProgram {
 		spec.Arg = record.Args

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -34,7 +35,7 @@ func TestSpecOf_givesTheSameRequest(t *testing.T) {
 		{Endpoint: "ocr", Options: runopt.Options{Retries: new(0), RetryOn: 3, RetryDelay: time.Minute, Unique: "page 1"}},
 		{Endpoint: "index", Options: runopt.Options{Unique: "all", UniqueWhile: runopt.WhileWaiting, DeployWait: time.Minute, RequeueOnDrain: new(true)}},
 		{Endpoint: "sum", Options: runopt.Options{After: identity.New(), AfterTree: true, AfterAny: true, DeployWait: -1, RequeueOnDrain: new(false)}},
-		{Endpoint: "sum", Inputs: job.Inputs{ID: identity.New(), IsTree: true, HasSucceeded: true}, HideResults: true},
+		{Endpoint: "sum", Inputs: queue.Inputs{ID: identity.New(), IsTree: true, HasSucceeded: true}, HideResults: true},
 		{Endpoint: "ping", NoInput: true, Unattended: time.Minute, Options: runopt.Options{Timeout: time.Second, Label: "night", Priority: -3, Group: "main", LostAfter: time.Hour}, Kill: true, AtOnce: 2},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("<a b>"), {}}, Merge: true, Dir: "sub", Env: env}},
 		{Endpoint: "run", NoInput: true, Program: &job.ExecArgs{Args: [][]byte{[]byte("a"), {0xff}}, Dir: "\xfe", Env: map[string]string{}}},
@@ -88,5 +89,19 @@ func TestSpecOf_refusesWhatWasNotKept(t *testing.T) {
 		if spec, err := SpecOf(&record, nil, true); (err == nil && spec.NoInput) != (tt.want == "" || strings.Contains(tt.want, "input")) {
 			t.Errorf("%s, with an empty input: got %+v, %v", record.Options, spec, err)
 		}
+	}
+}
+
+func TestRecordOf_theRetryOfAStepNamesItsInputs(t *testing.T) {
+	t.Parallel()
+	step := &job.Spec{Endpoint: "sum"}
+	step.After, step.AfterTree = identity.New(), true
+	spec, err := SpecOf(new(failedRecord(step)), nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	record := RecordOf(identity.New(), identity.ActorID{Name: "farm"}, "alice", &spec, false)
+	if got := queue.InputsIn(record); got.ID != step.After || !got.IsTree {
+		t.Errorf("the inputs are %+v", got)
 	}
 }

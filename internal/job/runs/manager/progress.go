@@ -69,7 +69,7 @@ func awaitedBy(a *queue.Assignment, spec *job.Spec) *attempt.Awaited {
 	case end != nil:
 		work = &attempt.Awaited{ID: a.Run.After, IsTree: spec.AfterTree, IsBatch: a.Waiting.IsAfterBatch, State: end.State, Reason: end.Reason}
 		work.Jobs, work.Shared = end.Jobs, end.Shared
-	case spec.Inputs != job.Inputs{}:
+	case spec.Inputs != queue.Inputs{}:
 		work = &attempt.Awaited{ID: spec.Inputs.ID, IsTree: spec.Inputs.IsTree, IsRetry: true}
 		if spec.Inputs.HasSucceeded {
 			work.State = journal.RunOK

@@ -14,7 +14,7 @@
 //	P5  A leader term writes only while the database names it. Each write is one message, so a frozen registrar holds no
 //	    locks. A PostgreSQL session that holds some nevertheless is ended.
 //	P6  The limits on age and size remove no open run, kept cancel, note or held key, and nothing that an open step
-//	    needs. The database's clock decides.
+//	    needs. In a full history, that is new when the step fails. The database's clock decides.
 //	P7  Tables of another cluster or realm are not used, nor those that need a later release. Stateless copies
 //	    share theirs with no other registrar.
 //	P8  If the database may lack a commit of a leader term, all open runs are restored ones before the next commit.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
@@ -15,9 +16,13 @@ import (
 // This file finds the rows that open steps need, and that no limit removes (P6).
 
 const (
-	// mayBeStep spares the reading of most other open runs. The bytes are how a head begins the field After: its key, and
-	// the length of an id.
-	mayBeStep = `state IN ('queued', 'running', 'unknown') AND position('\x182650'::bytea IN head) > 0`
+	// mayBeStep spares the reading of most other runs. The first bytes are how a head begins the field After: its key, and
+	// the length of an id. The others are in the options of a step's retry.
+	mayBeStep = `(position('\x182650'::bytea IN head) > 0 OR position('"inputs":'::bytea IN head) > 0)`
+	isOpenRun = `state IN ('queued', 'running', 'unknown')`
+	// hasJustFailed selects the runs that have ended without success since $1. Pruning pauses for at most an hour. The
+	// column ended is asked too, because a step changes again when it is renewed as the input of a step.
+	hasJustFailed = `state IN ('error', 'canceled', 'deadline', 'lost') AND changed > $1 AND ended > now() - interval '2 hours'`
 	// isUnneeded is the condition that a row is not among $3. PostgreSQL hashes a subquery, but searches an array.
 	isUnneeded = `e.id NOT IN (SELECT unnest($3::uuid[]))`
 )
@@ -28,10 +33,11 @@ type neededRows struct {
 	usage map[string]*usage // By account, without open runs.
 }
 
-// findNeeds returns what the open steps need.
-func (s *Store) findNeeds(ctx context.Context) (*store.Needs, error) {
+// findNeeds returns what the steps need that meet the condition, which has the parameters args.
+func (s *Store) findNeeds(ctx context.Context, condition string, args ...any) (*store.Needs, error) {
 	needs := store.NewNeeds()
-	if err := eachEntry(s.background.Query(ctx, `SELECT `+headColumns+` FROM tandem_entries e WHERE `+mayBeStep), needs.Add); err != nil {
+	steps := s.background.Query(ctx, `SELECT `+headColumns+` FROM tandem_entries e WHERE `+condition+` AND `+mayBeStep, args...)
+	if err := eachEntry(steps, needs.Add); err != nil {
 		return nil, err
 	}
 	return needs, needs.Follow(func(ids []identity.UUID) ([]*store.Entry, error) {
@@ -39,10 +45,10 @@ func (s *Store) findNeeds(ctx context.Context) (*store.Needs, error) {
 	})
 }
 
-// findNeeded returns the rows that the open steps need.
-func (s *Store) findNeeded(ctx context.Context) (*neededRows, error) {
+// findNeeded returns the rows of [Store.findNeeds].
+func (s *Store) findNeeded(ctx context.Context, condition string, args ...any) (*neededRows, error) {
 	rows := &neededRows{ids: []pgtype.UUID{}, usage: make(map[string]*usage)}
-	needs, err := s.findNeeds(ctx)
+	needs, err := s.findNeeds(ctx, condition, args...)
 	if err != nil || len(needs.Entries) == 0 {
 		return rows, err
 	}
@@ -86,6 +92,36 @@ func (s *Store) findNeeded(ctx context.Context) (*neededRows, error) {
 	})
 }
 
+// renewInputs makes new what those steps have needed that failed since its last call. In a full history, that would
+// otherwise be the first to go, before anybody could retry them. It revives no idempotency key.
+func (s *Store) renewInputs(ctx context.Context, usages []*usage) error {
+	var total int64
+	for _, u := range usages {
+		total += u.Total
+	}
+	if total <= s.cfg.Size/2 {
+		return nil
+	}
+	var next time.Time // A commit may show later than its time says.
+	if err := s.background.Query(ctx, `SELECT now() - interval '10 seconds'`).Scan(&next); err != nil {
+		return err
+	}
+	rows, err := s.findNeeded(ctx, hasJustFailed, s.renewedUntil)
+	if err != nil {
+		return err
+	}
+	_, err = s.background.Exec(ctx, `
+		UPDATE tandem_entries SET changed = now() WHERE id = ANY (ARRAY (
+			SELECT id FROM tandem_entries e WHERE id = ANY ($1) AND NOT pinned
+				AND (`+withinKeyAge("e")+` OR NOT keyed AND NOT EXISTS (SELECT FROM tandem_entries c WHERE c.run = e.id OFFSET 0))
+			FOR UPDATE SKIP LOCKED
+		))`, rows.ids)
+	if err == nil {
+		s.renewedUntil = next
+	}
+	return err
+}
+
 // spare takes the rows out of what usages count as removable.
 func (rows *neededRows) spare(usages []*usage) {
 	for _, u := range usages {
@@ -104,7 +140,7 @@ func (s *Store) countNeeded(ctx context.Context) error {
 	}
 	needed := make(store.NeededBytes)
 	if size > s.cfg.Size/2 {
-		rows, err := s.findNeeded(ctx)
+		rows, err := s.findNeeded(ctx, isOpenRun)
 		if err != nil {
 			return err
 		}

@@ -44,6 +44,9 @@ func TestPrune_P6_keepsWhatOpenStepsNeed(t *testing.T) {
 		step.Record.Run.After = after
 		steps, needed = append(steps, step), append(needed, withResult(change)...)
 	}
+	input, retry := identity.New(), run("alice", journal.RunRunning)
+	retry.Record.Run.Repeats, retry.Record.Options = identity.New(), []byte(`{"inputs":{"id":"`+input.String()+`"}}`)
+	steps, needed = append(steps, retry), append(needed, withResult(func(r *journal.Run) { r.ID = input })...)
 	unneeded := withResult(func(*journal.Run) {})
 	write(t, s, append(append(steps, unneeded...), needed...)...)
 	isWhole := func(e *store.Entry) bool {
@@ -82,5 +85,32 @@ func TestPrune_P6_keepsWhatOpenStepsNeed(t *testing.T) {
 	check(t, s.countNeeded(t.Context()))
 	if spared := s.Needed().Sum(); spared > 0 {
 		t.Errorf("after the steps, the history spares %d bytes", spared)
+	}
+}
+
+func TestPrune_P6_leavesTimeToRetryAFailedStep(t *testing.T) {
+	t.Parallel()
+	s, url := openUnpruned(t, Config{Size: 400 << 10, Age: 3 * store.KeyAge})
+	inputs := make(map[string][]*store.Entry)
+	for _, state := range []string{journal.RunFailed, journal.RunOK} {
+		inputs[state] = withResult(func(*journal.Run) {})
+		write(t, s, inputs[state]...)
+	}
+	pgtest.Exec(t, url, `UPDATE tandem_entries SET changed = changed - interval '1 hour'`)
+	for range 25 {
+		write(t, s, withResult(func(*journal.Run) {})...)
+	}
+	for state, input := range inputs {
+		step := run("alice", state)
+		step.Record.Run.After, step.Record.Run.Ended = input[0].ID(), time.Now()
+		write(t, s, step)
+	}
+	prune(t, s)
+	for state, input := range inputs {
+		result, piece := read(t, s, input[0]).Record.Result, read(t, s, input[1])
+		hasPiece := piece != nil && piece.Note.Data != nil
+		if want := state == journal.RunFailed; (result != nil) != want || hasPiece != want {
+			t.Errorf("after a step that is %s, the result has %d bytes, and its piece is kept: %t", state, len(result), hasPiece)
+		}
 	}
 }

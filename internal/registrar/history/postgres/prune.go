@@ -102,7 +102,10 @@ func (s *Store) prune(ctx context.Context) (counting time.Duration, err error) {
 	if err != nil {
 		return time.Since(start), err
 	}
-	needed, err := s.findNeeded(ctx)
+	needed, err := s.findNeeded(ctx, isOpenRun)
+	if err == nil { // In this order, a step that fails meanwhile is seen at least once.
+		err = s.renewInputs(ctx, usages)
+	}
 	counting = time.Since(start)
 	if err != nil {
 		return counting, err

@@ -64,6 +64,7 @@ type Store struct {
 
 	evictedCalls atomic.Uint64
 	needed       atomic.Pointer[store.NeededBytes]
+	renewedUntil time.Time // It belongs to the pruning; see [Store.renewInputs].
 
 	// These belong to the writer, and describe its last round.
 	isDurable bool  // It has ended with all on the standbys.

@@ -113,7 +113,7 @@ func (f *file) shrink(remove func(*txn, *budget) error) (more bool, err error) {
 	for n := maxWrites; n > 0; n = max(n/4, min(n-1, 5)) {
 		b := budget{n, 4 * maxBytes}
 		err = f.update(func(t *txn) error {
-			t.cachedNeeds = &f.needs
+			t.cachedNeeds, t.isDiskFull = &f.needs, f.fullDiskLimit.Load() > 0
 			return remove(t, &b)
 		})
 		if !f.lacksRoom(err) {

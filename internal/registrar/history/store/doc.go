@@ -49,6 +49,7 @@
 //	S24 A verdict replaces each open state of its run, and only a true end replaces it.
 //	S25 Failed calls have a share of their own (call.go). They remove no other entry, and
 //	    no other entry removes them.
-//	S26 No limit removes the records and results that an open step needs (needs.go).
-//	    They count as open runs do for S9.
+//	S26 No limit removes the records and results that an open step needs (needs.go),
+//	    except on a full disk. They count as open runs do for S9. What the size limit
+//	    has spared is new when the step ends, so that the step can be retried.
 package store

@@ -131,6 +131,7 @@ type txn struct {
 
 	cachedNeeds *needsCache // Set in a transaction that removes entries.
 	needs       *Needs      // Nil until they are asked for.
+	isDiskFull  bool        // Set like cachedNeeds, if the disk has been full for a while.
 
 	opened       []openedBucket
 	changedUsage map[owner]usage // What saveUsage has yet to write.

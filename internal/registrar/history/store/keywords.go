@@ -33,7 +33,7 @@ const (
 	byTree   = "a" // The hash of an ancestor of a run.
 	byCall   = "f" // The hash of a word of a failed call, or of nothing.
 	byNote   = "t" // Nothing. Its entries are the notes that are not released.
-	byStep   = "d" // Nothing. Its entries are the open runs that wait for other work, or have done so.
+	byStep   = "d" // Nothing. Its entries are the open runs that wait for other work, or have done so, and their retries.
 
 	// Only runs with a sort id have these; see sorted.go.
 	bySortID = "p" // Another keyword, and the sort id.

@@ -74,10 +74,11 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 		failure = f.update((*txn).tallyMore)
 		chans.Signal(s.wake)
 	}
-	if failure == nil && c.hasAside() && !now.Before(c.review.dueAt) {
-		var more bool
-		more, failure = c.review.step(f)
-		isBusy = isBusy || more
+	// On a full disk, a review gives up all that was set aside, which may be what the failed write needs.
+	mayReview := failure == nil || f.fullDiskLimit.Load() > 0
+	if mayReview && c.hasAside() && !now.Before(c.review.dueAt) {
+		more, err := c.review.step(f)
+		isBusy, failure = isBusy || more, cmp.Or(failure, err)
 		f.countNeeded()
 	}
 	// Removing comes also after a failure, because it makes room on a full disk.

@@ -3,13 +3,14 @@ package store
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 )
 
 // This file spares what open steps need (S26). When the size limit meets such an entry, it is set aside: one slot of the
-// class pinned replaces its others, and keeps its stamp. A review later gives it back to the limits.
+// class pinned replaces its others, and keeps its stamp. A review later gives it back to the limits, as a new entry.
 
 const (
 	reviewEvery = 2 * time.Second
@@ -23,8 +24,12 @@ type needsCache struct {
 	until time.Time
 }
 
-// isNeeded reports whether an open step needs e. With very many steps, a new one counts only after some seconds.
+// isNeeded reports whether an open step needs e. With very many steps, a new one counts only after some seconds. On a
+// full disk nothing is needed, because all other work would otherwise stop for the sake of some steps.
 func (t *txn) isNeeded(e *item) bool {
+	if t.isDiskFull {
+		return false
+	}
 	if t.needs == nil {
 		c := t.cachedNeeds
 		if begun := time.Now(); !begun.Before(c.until) {
@@ -40,7 +45,7 @@ func (t *txn) findNeeds() *Needs {
 	needs := NewNeeds()
 	for ids := t.idsOf(byStep, identity.UUID{}, maxID); len(ids) > 0; ids = t.idsOf(byStep, successor(ids[len(ids)-1]), maxID) {
 		for _, id := range ids {
-			if e := t.get(id, headOnly); e != nil {
+			if e := t.get(id, headOnly); e != nil && e.IsStep() {
 				needs.Add(e)
 			}
 		}
@@ -72,6 +77,18 @@ func (t *txn) spare(e *item) error {
 	return cmp.Or(t.removeFromUsage(e), t.setSlot(slot{e.owner(), pinned, e.stamp, id}, size))
 }
 
+// giveBack leaves e, which was set aside in s, to the limits again. It gets a new stamp, because it would otherwise be the
+// first to go, before anybody could retry a step that has failed. But that must not revive an idempotency key, and a full
+// disk has no room to write e again.
+func (t *txn) giveBack(s slot, e *item) error {
+	hasSpentKey := e.HasKey() && !t.state.holdsKey(e.stamp)
+	if hasSpentKey || t.isDiskFull {
+		return cmp.Or(t.setSlot(s, 0), t.addToUsage(e))
+	}
+	whole := t.load(s.id, withBody)
+	return t.replace(whole, &item{Entry: whole.Entry, stamp: max(e.stamp, t.state.Clock.Now)})
+}
+
 // nextAside returns the first slot of an entry that was set aside, from the key from on.
 func (t *txn) nextAside(from []byte) (slot, bool) {
 	for c := t.Bucket(bucketSlots).Cursor(); ; {
@@ -101,18 +118,16 @@ func (t *txn) review(from []byte, b *budget) (next []byte, err error) {
 		from = append(s.key(), 0)
 		read := t.bytesRead
 		e, failure := t.occupant(s)
-		b.spend(int64(t.bytesRead - read))
 		switch {
 		case e == nil:
 			err = failure
 		case !t.isNeeded(e):
-			err = cmp.Or(t.setSlot(s, 0), t.addToUsage(e))
+			err = t.giveBack(s, e)
 		case e.stamp < t.state.Expired:
 			err = t.spare(e)
-		default:
-			continue
 		}
-		if err != nil {
+		b.spend(int64(t.bytesRead - read))
+		if err != nil && !errors.Is(err, errUnchanged) {
 			return nil, err
 		}
 	}

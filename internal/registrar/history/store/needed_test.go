@@ -2,10 +2,12 @@ package store
 
 import (
 	"bytes"
+	"encoding/json"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/journal"
@@ -44,6 +46,20 @@ func stepAfter(kind string, run *Entry) (step *Entry, notes []*Entry) {
 		first := queue.SizeID(other, "alice")
 		add(LinksID(first, "alice", 0), bytes.Repeat(other[:], FirstLinks))
 		add(LinksID(first, "alice", LinkBucket(r.ID)), r.ID[:])
+	case "retry", "retry of a tree", "retry of a list":
+		in := queue.Inputs{ID: other, IsTree: kind == "retry of a tree"}
+		if kind == "retry of a list" {
+			in.ID = runopt.ListID([]identity.UUID{other, other})
+			add(queue.ListRecordID(in.ID, "alice"), queue.Marshal(queue.ListRecord([]identity.UUID{other, other}, "alice")))
+		}
+		if in.IsTree {
+			r.Ancestors = r.Ancestors.With(other)
+		} else { // run is the retry of the input.
+			r.Repeats = other
+			add(queue.RetryID(other, "alice"), queue.Marshal(queue.RetryRecord(r)))
+		}
+		step.Record.Run.After, step.Record.Run.Repeats = identity.UUID{}, identity.New()
+		step.Record.Options = must.Get(json.Marshal(map[string]any{"inputs": in}))
 	case "begun":
 		r.Batch = other
 		step.Waiting, step.Record.Run.State = nil, journal.RunRunning
@@ -57,7 +73,7 @@ func hasResult(s *Store, run *Entry) bool {
 }
 
 func TestStore_S26_keepsWhatAnOpenStepNeeds(t *testing.T) {
-	for _, kind := range []string{"run", "list", "batch", "tree", "shared", "begun"} {
+	for _, kind := range []string{"run", "list", "batch", "tree", "shared", "begun", "retry", "retry of a tree", "retry of a list"} {
 		t.Run(kind, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				s := open(t, Config{Size: small, Age: time.Hour})
@@ -104,6 +120,54 @@ func TestStore_S26_countsNeedsUntilTheirStepEnds(t *testing.T) {
 		pass(2 * reviewEvery)
 		if hasResult(s, batch[0]) || s.Needed().Sum() > 0 {
 			t.Errorf("after the step, the store spares %v", s.Needed())
+		}
+	})
+}
+
+func TestStore_S26_leavesTimeToRetryAFailedStep(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s, run := open(t, Config{Size: small}), ended("alice", 10<<10)
+		step, _ := stepAfter("run", run)
+		piece, more := pieceOf(run), func() *Entry { return ended("alice", 10<<10) }
+		mustWrite(t, s, run, piece, step)
+		fill(t, s, 150, more)
+		mustWrite(t, s, changed(step, func(_ *Entry, r *journal.Run) { r.State, r.Moves = journal.RunFailed, 1 }))
+		pass(2 * reviewEvery)
+		fill(t, s, 10, more)
+		if !hasResult(s, run) || s.Head(piece.ID()) == nil || s.Needed().Sum() > 0 {
+			t.Fatalf("the result is gone at once, or the store spares %v", s.Needed())
+		}
+		fill(t, s, 150, more)
+		if hasResult(s, run) || s.Head(piece.ID()) != nil {
+			t.Error("the result outlasts newer ones")
+		}
+	})
+}
+
+func TestStore_S26_givesUpNeedsOnAFullDisk(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const size = 30 << 10
+		s, batch := open(t, Config{Size: 5 << 20}), identity.New()
+		step, _ := stepAfter("batch", ended("alice", 0))
+		step.Record.Run.After = batch
+		mustWrite(t, s, step)
+		member := func() *Entry {
+			return changed(ended("alice", size), func(_ *Entry, r *journal.Run) { r.Batch = batch })
+		}
+		limitDisk(s, 12<<20)
+		first := fill(t, s, 4<<20/size, member)[0]
+		pass(expireEvery) // It makes its reserve.
+		for s.Write(t.Context(), []*Entry{member()}) == nil {
+			pass(time.Millisecond)
+		}
+		if !hasResult(s, first) || s.Needed().Sum() == 0 {
+			t.Fatal("a moment without room has cost a result")
+		}
+		other := ended("bob", size)
+		s.Put([]*Entry{other})
+		pass(expireEvery)
+		if !isOnDisk(s, other) || hasResult(s, first) {
+			t.Errorf("the step holds up other work: the store spares %v, with the status %+v", s.Needed(), s.Status())
 		}
 	})
 }

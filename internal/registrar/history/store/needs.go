@@ -11,9 +11,12 @@ import (
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// IsStep reports whether e is an open run that waits for other work, or has done so. It may read the results of that work
-// until it ends.
-func (e *Entry) IsStep() bool { return e.IsOpen() && e.Record.Run.After != identity.UUID{} }
+// IsStep reports whether e is an open run that waits for other work, or has done so, or retries such a run. It may read
+// the results of that work until it ends.
+func (e *Entry) IsStep() bool {
+	var none identity.UUID
+	return e.IsOpen() && (e.Record.Run.After != none || queue.InputsIn(e.Record).ID != none)
+}
 
 // Needs says what open steps need. No limit of a store removes that (S26).
 type Needs struct {
@@ -23,6 +26,9 @@ type Needs struct {
 
 	lists, links map[identity.UUID]string // The owners of the notes that Follow has yet to read.
 	roots        map[identity.UUID]root   // Of the first pages among links.
+	// retries has the owners of further notes to read: those that name retries, and the lists whose members may have one.
+	retries  map[identity.UUID]string
+	followed map[identity.UUID]bool // What has ever been in retries.
 }
 
 // A root is what has links to the runs that it shares: a tree, or the size of a batch.
@@ -36,15 +42,17 @@ func NewNeeds() *Needs {
 	return &Needs{
 		Entries: make(map[identity.UUID]bool), Batches: make(map[identity.UUID]bool), Trees: make(map[identity.UUID]bool),
 		lists: make(map[identity.UUID]string), links: make(map[identity.UUID]string), roots: make(map[identity.UUID]root),
+		retries: make(map[identity.UUID]string), followed: make(map[identity.UUID]bool),
 	}
 }
 
-// Add adds what e needs, if it is a step. [Needs.Follow] must be called after the last one.
+// Add adds the work whose results the run e reads, if any. [Needs.Follow] must be called after the last one.
 func (n *Needs) Add(e *Entry) {
-	if !e.IsStep() {
+	after, owner := e.Record.Run.After, spread.OwnerOf(e.Record.Run.By)
+	if after == (identity.UUID{}) {
+		n.addInputs(queue.InputsIn(e.Record), owner)
 		return
 	}
-	after, owner := e.Record.Run.After, spread.OwnerOf(e.Record.Run.By)
 	if runopt.IsList(after) {
 		list := queue.ListRecordID(after, owner)
 		n.Entries[list], n.lists[list] = true, owner
@@ -54,13 +62,45 @@ func (n *Needs) Add(e *Entry) {
 	// Only a step that has not begun says what kind of work its After is.
 	w := e.Waiting
 	if w == nil || w.IsAfterBatch {
-		size := queue.SizeID(after, owner)
-		n.Batches[after], n.Entries[size] = true, true
-		n.addLinks(root{size, owner})
+		n.addBatch(after, owner)
 	}
 	if w == nil || w.Plan != nil && w.Plan.AfterTree {
 		n.addTree(root{after, owner})
 	}
+}
+
+// addInputs adds what the retry of a step reads. That includes the retries of the runs among it.
+func (n *Needs) addInputs(in queue.Inputs, owner string) {
+	switch {
+	case in.ID == identity.UUID{}:
+		return
+	case runopt.IsList(in.ID):
+		n.addRetryNote(queue.ListRecordID(in.ID, owner), owner)
+		return
+	case in.IsTree:
+		n.addTree(root{in.ID, owner})
+	default: // Its id does not tell a batch from a run.
+		n.addBatch(in.ID, owner)
+	}
+	n.addWithRetries(in.ID, owner)
+}
+
+func (n *Needs) addWithRetries(run identity.UUID, owner string) {
+	n.Entries[run] = true
+	n.addRetryNote(queue.RetryID(run, owner), owner)
+}
+
+func (n *Needs) addRetryNote(id identity.UUID, owner string) {
+	if !n.followed[id] {
+		n.Entries[id], n.followed[id] = true, true
+		n.retries[id] = owner
+	}
+}
+
+func (n *Needs) addBatch(batch identity.UUID, owner string) {
+	size := queue.SizeID(batch, owner)
+	n.Batches[batch], n.Entries[size] = true, true
+	n.addLinks(root{size, owner})
 }
 
 func (n *Needs) addTree(r root) {
@@ -75,11 +115,12 @@ func (n *Needs) addLinks(r root) {
 	}
 }
 
-// Follow adds the members of the lists, and the runs that the batches and trees share. get returns the entry for each id,
-// or nil.
+// Follow adds the members of the lists, the retries of inputs, and the runs that the batches and trees share. get returns
+// the entry for each id, or nil.
 func (n *Needs) Follow(get func([]identity.UUID) ([]*Entry, error)) error {
-	for len(n.lists)+len(n.links) > 0 {
+	for len(n.lists)+len(n.links)+len(n.retries) > 0 {
 		ids := slices.AppendSeq(slices.Collect(maps.Keys(n.lists)), maps.Keys(n.links))
+		ids = slices.AppendSeq(ids, maps.Keys(n.retries))
 		for some := range slices.Chunk(ids, idsPerPage) {
 			found, err := get(some)
 			if err != nil {
@@ -96,6 +137,8 @@ func (n *Needs) Follow(get func([]identity.UUID) ([]*Entry, error)) error {
 // follow adds the runs that the note id names. e is nil if the store lacks it.
 func (n *Needs) follow(id identity.UUID, e *Entry) {
 	owner, isPage := n.links[id]
+	retrier, hasRetries := n.retries[id]
+	delete(n.retries, id)
 	delete(n.links, id)
 	delete(n.lists, id)
 	if e == nil || e.Note == nil {
@@ -103,9 +146,12 @@ func (n *Needs) follow(id identity.UUID, e *Entry) {
 	}
 	if !isPage {
 		var list journal.RunRecord
-		_ = queue.Unmarshal(e.Note.Data, &list) // A damaged list counts as missing.
-		for _, member := range queue.SplitIDs(list.Result) {
+		_ = queue.Unmarshal(e.Note.Data, &list)              // A damaged list counts as missing.
+		for _, member := range queue.SplitIDs(list.Result) { // The note of a retry is a list of one.
 			n.Entries[member] = true
+			if hasRetries {
+				n.addWithRetries(member, retrier)
+			}
 		}
 		return
 	}
