@@ -25,8 +25,8 @@ func failedRecord(spec *job.Spec) journal.RunRecord {
 func TestSpecOf_givesTheSameRequest(t *testing.T) {
 	t.Parallel()
 	// A repeated run needs no AfterList, which the store has under After, and no Reach, because it replaces nothing.
-	// It is a request of its own, so it has no Aliases.
-	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[runopt.Options]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 47 {
+	// It is a request of its own, so it has no Aliases. No caller waits for it, so it lacks IsCall.
+	if n := reflect.TypeFor[job.Spec]().NumField() + reflect.TypeFor[runopt.Options]().NumField() + reflect.TypeFor[job.ExecArgs]().NumField(); n != 50 {
 		t.Errorf("a request has %d fields now; see to it that a repeated run gets the new ones", n)
 	}
 	env := map[string]string{"KEY": "hunter2", "EMPTY": ""}
@@ -34,6 +34,8 @@ func TestSpecOf_givesTheSameRequest(t *testing.T) {
 		{Endpoint: "resize", Arg: []byte(`{"w": 1e400}`), Unattended: Forever, Options: runopt.Options{LostAfter: runopt.NeverLost}},
 		{Endpoint: "ocr", Options: runopt.Options{Retries: new(0), RetryOn: 3, RetryDelay: time.Minute, Unique: "page 1"}},
 		{Endpoint: "index", Options: runopt.Options{Unique: "all", UniqueWhile: runopt.WhileWaiting, DeployWait: time.Minute, RequeueOnDrain: new(true)}},
+		{Endpoint: "charge", Options: runopt.Options{AtMostOnce: true}},
+		{Endpoint: "mail", Options: runopt.Options{AtLeastOnce: new(true)}},
 		{Endpoint: "sum", Options: runopt.Options{After: identity.New(), AfterTree: true, AfterAny: true, DeployWait: -1, RequeueOnDrain: new(false)}},
 		{Endpoint: "sum", Inputs: queue.Inputs{ID: identity.New(), IsTree: true, HasSucceeded: true}, HideResults: true},
 		{Endpoint: "ping", NoInput: true, Unattended: time.Minute, Options: runopt.Options{Timeout: time.Second, Label: "night", Priority: -3, Group: "main", LostAfter: time.Hour}, Kill: true, AtOnce: 2},
