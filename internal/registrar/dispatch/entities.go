@@ -16,11 +16,12 @@ import (
 const (
 	// returnPause is the least time for which a returned run of an entity is delayed. Up to three times as much is added.
 	returnPause = time.Second
-	// Limit (runs): Pause before a run asks again an entity that has not taken it: it grows up to {}.
+	// Limit (runs): Pause before a run asks again an entity that has not taken it: it grows up to {}. Runs of other keys pass it
+	// meanwhile.
 	maxReturnPause = time.Minute
 	// movesPerPause is how much the version of a run grows, in about eight returns, until its pause gains a returnPause.
 	movesPerPause = 32
-	// Limit (runs): Pause before a run asks again an entity that has rejected it: it grows up to {}, and up to half is added
+	// Limit (runs): Pause before a run asks again an entity that has rejected it: it grows up to {}. Up to half is added
 	// at random.
 	maxRejectedPause = 30 * time.Second
 )
