@@ -117,10 +117,34 @@ func (j *Job) failure(err error) *Frame {
 	return f
 }
 
-// isInterruption reports whether err says that work which the job has called was lost, or was canceled although nobody had
-// asked for that.
+// isInterruption reports whether err only says that work which the job has called was lost, unreachable or drained, or was
+// canceled although nobody had asked for that.
 func isInterruption(err error) bool {
-	var typed interface{ ErrorType() string }
-	var indirect interface{ Interrupted() }
-	return errors.As(err, &indirect) || errors.As(err, &typed) && typed.ErrorType() == "link_lost"
+	for ; err != nil; err = errors.Unwrap(err) {
+		switch e := err.(type) { //nolint:errorlint // The members of a join must not count alone.
+		case interface{ Interrupted() }:
+			return true
+		case interface{ Unwrap() []error }:
+			return areInterruptions(e.Unwrap())
+		case interface{ ErrorType() string }:
+			if e.ErrorType() == "link_lost" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// areInterruptions reports whether the members of a joined error have an interruption, and no failure of their own.
+func areInterruptions(members []error) (hasOne bool) {
+	for _, member := range members {
+		switch {
+		case isInterruption(member):
+			hasOne = true
+		// An interruption is often joined with the cancels that it has caused, or with the deadline that has ended a wait.
+		case member != context.Canceled && member != context.DeadlineExceeded: //nolint:errorlint // A wrapper may have a failure, too.
+			return false
+		}
+	}
+	return hasOne
 }

@@ -22,12 +22,22 @@ func TestFailure_saysWhetherACalleeWasInterrupted(t *testing.T) {
 	for f, want := range map[failing]bool{
 		{Kind: runapi.Lost}:                       true,
 		{Kind: runapi.Canceled, IsIndirect: true}: true,
+		{Kind: runapi.Unreachable}:                true,
+		{Kind: runapi.Busy, IsIndirect: true}:     true,
+		{Kind: runapi.Failed, IsIndirect: true}:   true,
+		{Kind: runapi.Busy}:                       false,
 		{Kind: runapi.Canceled}:                   false,
 		{Kind: runapi.Failed}:                     false,
 	} {
 		_, err := runapi.Do(t.Context(), f, runapi.Request{Op: runapi.Call})
 		if got := new(Job).failure(fmt.Errorf("charge: %w", err)).Interrupted; got != want {
 			t.Errorf("%+v counts as an interruption: %t", f, got)
+		}
+		if new(Job).failure(errors.Join(errors.New("disk on fire"), err)).Interrupted {
+			t.Errorf("%+v hides the job's own error", f)
+		}
+		if got := new(Job).failure(errors.Join(err, err, context.Canceled)).Interrupted; got != want {
+			t.Errorf("%+v, joined with a cancel, counts as an interruption: %t", f, got)
 		}
 		if errors.As(err, new(*fault.Canceled)) != (f.Kind == runapi.Canceled) {
 			t.Errorf("%+v becomes %v", f, err)

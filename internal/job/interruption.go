@@ -1,8 +1,8 @@
 package job
 
 import (
+	"context"
 	"errors"
-	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
@@ -15,18 +15,35 @@ func IsInterruption(err error, actor identity.ActorID) bool {
 	if c, _ := fault.Cancellation(err); c != nil {
 		return isUnasked(c) && !IsOwnCancel(c)
 	}
+	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
+	if isRemote && len(remote.Members) > 0 { // This comes first, because err matches all that any member matches.
+		return areInterruptions(remote.Members, actor)
+	}
 	if errors.As(err, new(*cluster.LinkLost)) || errors.Is(err, cluster.ErrUnreachable) {
 		return true
 	}
-	remote, ok := errors.AsType[*cluster.RemoteError](err)
-	if !ok {
+	if !isRemote {
 		return false
-	}
-	if len(remote.Members) > 0 { // A failure is often joined with the cancels that it has caused.
-		return !slices.ContainsFunc(remote.Members, func(member error) bool { return !IsInterruption(member, actor) })
 	}
 	isRefusedByStop := errors.Is(remote, cluster.ErrDraining) || errors.Is(remote, cluster.ErrClosed)
 	return isRefusedByStop && remote.Source.UUID != actor.UUID
+}
+
+// areInterruptions reports whether the members of a joined failure have an interruption, and no failure of their own.
+func areInterruptions(members []error, actor identity.ActorID) (hasOne bool) {
+	for _, member := range members {
+		c, _ := fault.Cancellation(member)
+		isOwnCancel := c != nil && (c.Origin().Canceller.UUID == actor.UUID || IsOwnCancel(c))
+		switch {
+		case IsInterruption(member, actor):
+			hasOne = true
+		// An interruption is often joined with the cancels that it has caused, or with the deadline that has ended a wait.
+		case isOwnCancel, errors.Is(member, context.DeadlineExceeded):
+		default:
+			return false
+		}
+	}
+	return hasOne
 }
 
 // isUnasked reports whether no request has begun c.

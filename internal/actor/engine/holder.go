@@ -20,7 +20,7 @@ func (n *Node) Holder(ctx context.Context, name string) (id identity.ActorID, er
 	}
 	holding, err := n.Leases.Ask(ctx, name)
 	if err != nil {
-		return id, fmt.Errorf("%w: no actor is called %q, but %w", fault.ErrUnreachable, name, err)
+		return id, fmt.Errorf("%w: no actor is called %q, but %s", fault.ErrUnreachable, name, err.Error())
 	}
 	id = identity.ActorID{Name: name, Node: holding.Holder}
 	if id.Node == (identity.NodeID{}) {

@@ -24,7 +24,7 @@ func LookUp[T any](ctx context.Context, n *Node, name string, find func(context.
 	}
 	if unanswered != nil {
 		if found, err = find(ctx, name); errors.Is(err, fault.ErrNotFound) { // The registration may have arrived meanwhile.
-			err = fmt.Errorf("%w: no actor is called %q, but %w", fault.ErrUnreachable, name, unanswered)
+			err = fmt.Errorf("%w: no actor is called %q, but %s", fault.ErrUnreachable, name, unanswered.Error())
 		}
 		return found, err
 	}

@@ -58,6 +58,7 @@ func (t *try) failureOfWork(p *web.Problem) *runapi.Failure {
 	switch job.Code(p.Code) {
 	case job.CodeFailed, job.CodeBadRequest:
 		f.Kind, f.Text = runapi.Failed, strings.TrimPrefix(p.Detail, p.Source+": ")
+		f.IsIndirect = p.Interrupted
 	case job.CodeCanceled:
 		f.Kind, f.Text = runapi.Canceled, p.Reason
 		f.Canceller, f.IsIndirect = parseActor(p.Canceller), p.Interrupted
@@ -74,7 +75,7 @@ func (t *try) failureOfWork(p *web.Problem) *runapi.Failure {
 // failureOfRequest returns the failure for a request that a gateway could not carry out.
 func (t *try) failureOfRequest(p *web.Problem) *runapi.Failure {
 	kind, hint := kindOf(p)
-	f := &runapi.Failure{Kind: kind, Text: p.Detail}
+	f := &runapi.Failure{Kind: kind, Text: p.Detail, IsIndirect: p.Interrupted && kind != runapi.Canceled}
 	for _, detail := range p.Errors {
 		if detail != nil {
 			f.Text += fmt.Sprintf("; %s: %s", detail.Location, detail.Message)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -46,7 +47,7 @@ type Failure struct {
 
 	IsTemporary  bool // Another try may succeed.
 	MayHaveActed bool // The request may have had its effect all the same.
-	IsIndirect   bool // For Canceled: nobody has asked for that.
+	IsIndirect   bool // It is an interruption. For Canceled, that means that nobody has asked for it.
 
 	Source, Canceller identity.ActorID
 	Type, Stack       string
@@ -97,6 +98,14 @@ func Errorf(kind Kind, format string, args ...any) error {
 
 // err returns the error for a failure of r.
 func (f *Failure) err(r *Request) error {
+	if f.IsIndirect {
+		return interruption{f.unmarked(r)}
+	}
+	return f.unmarked(r)
+}
+
+// unmarked is err without the mark of an interruption.
+func (f *Failure) unmarked(r *Request) error {
 	bad := &fault.BadMessage{What: "argument", Endpoint: r.Endpoint, Why: f.Text}
 	hint := fmt.Sprintf("; compare the argument with what %s takes", strings.TrimSuffix(r.Actor+"/"+r.Endpoint, "/"))
 	switch f.Kind {
@@ -114,9 +123,6 @@ func (f *Failure) err(r *Request) error {
 		if f.Text != "" && f.Text != c.Reason() { // That is the text for a cancel without a cause.
 			c.Cause = errors.New(f.Text)
 		}
-		if f.IsIndirect {
-			return interruption{c}
-		}
 		return c
 	case Lost:
 		return describe(f.Text, &fault.LinkLost{Peer: f.Source.Node, Why: f.Text})
@@ -131,11 +137,11 @@ func (f *Failure) err(r *Request) error {
 	}
 }
 
-// An interruption is a cancel that nobody has asked for. Package worker knows it by its method, because it does not link
-// package fault.
+// An interruption is an outage, a drain, or a cancel that nobody has asked for. Package worker knows it by its method,
+// because it does not link package fault.
 type interruption struct{ error }
 
-// Unwrap returns the [*fault.Canceled].
+// Unwrap returns the marked error.
 func (e interruption) Unwrap() error { return e.error }
 
 // Interrupted marks the type.
@@ -157,10 +163,14 @@ type describedError struct {
 }
 
 func describe(text string, matches ...error) error {
+	described := &describedError{text, errors.Join(matches...)}
 	if len(matches) == 1 { // A join would cross the wire as a list, without the text.
-		return &describedError{text, matches[0]}
+		described.matches = matches[0]
 	}
-	return &describedError{text, errors.Join(matches...)}
+	if slices.Contains(matches, fault.ErrUnreachable) {
+		return interruption{described}
+	}
+	return described
 }
 
 func (e *describedError) Error() string { return e.text }
