@@ -57,7 +57,8 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 // If the node does not answer, the cancel is left with the registrars, which deliver it when the node is back. The
 // error is then a [*SilentError].
 //
-// If a Go handler outlasts its grace period, the run stays open, and the error is an [*OverdueError].
+// If a Go handler outlasts its grace period, the run stays open, and the error is an [*OverdueError]. If the queue
+// lacks that cancel, the error says so instead, because a crash could undo it.
 //
 // A run that is over stays as it is. But if it only counts as lost, as after a restore from a backup, its work may go
 // on, and the error matches [cluster.ErrUnreachable].
@@ -99,6 +100,12 @@ func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cance
 		return c.confirmEnd(ctx, now), nil
 	}
 	if errors.As(err, new(*OverdueError)) {
+		if queueErr != nil { // The grace period has passed since that try.
+			_, queueErr = c.cancelInQueue(ctx, run, &request)
+		}
+		if queueErr != nil {
+			return run, &unstoredError{overdue: err, queueErr: queueErr}
+		}
 		return run, err
 	}
 	deliverLater := func() error {

@@ -30,6 +30,15 @@ func (e *OverdueError) Error() string {
 // Unwrap returns the [*cluster.TooSlow].
 func (e *OverdueError) Unwrap() error { return &e.Slow }
 
+// An unstoredError says that a run is overdue, and that the queue has not stored its cancel. It does not match the
+// [*OverdueError], which callers take for a cancel that holds.
+type unstoredError struct{ overdue, queueErr error }
+
+func (e *unstoredError) Error() string { return fmt.Sprintf("%v; and %v", e.overdue, e.queueErr) }
+
+// Unwrap returns the failure of the queue.
+func (e *unstoredError) Unwrap() error { return e.queueErr }
+
 // IsEnding reports whether err, which the cancel of an owner's work has returned, only says that some of it has not ended.
 func IsEnding(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(*OverdueError))
@@ -60,7 +69,7 @@ func (c Client) checkOverdue(ctx context.Context, id identity.UUID, reason strin
 }
 
 // cancelOverdue cancels those runs of owner that a search for its work has lost sight of, because their handlers have
-// outlasted their calls. stopped has what that search has found. The error is an [*OverdueError], or nil.
+// outlasted their calls. stopped has what that search has found. The error is nil unless one of them goes on.
 func (c Client) cancelOverdue(ctx context.Context, owner, reason string, stopped []journal.Target) (overdue error) {
 	isStopped := make(map[identity.UUID]bool)
 	for _, t := range stopped {
@@ -71,7 +80,11 @@ func (c Client) cancelOverdue(ctx context.Context, owner, reason string, stopped
 		if !isStopped[run.ID] && !queue.IsOverdue(&run) {
 			continue
 		}
-		if _, err := c.Cancel(ctx, run, reason); errors.As(err, new(*OverdueError)) {
+		_, err := c.Cancel(ctx, run, reason)
+		if errors.As(err, new(*unstoredError)) {
+			return err
+		}
+		if errors.As(err, new(*OverdueError)) {
 			overdue = cmp.Or(overdue, err)
 		}
 	}
