@@ -91,6 +91,8 @@ type Run struct {
 
 	// IsRepeatable says that the queue may start the run again after a drain or a loss, although it has no retry left.
 	IsRepeatable bool `json:"-" cbor:"49,keyasint,omitempty"`
+	// IsOverdue says that its Go handler has outlasted the grace period of a stop. It counts only while the run is running.
+	IsOverdue bool `json:"-" cbor:"50,keyasint,omitempty"`
 }
 
 // The states of a [Run].

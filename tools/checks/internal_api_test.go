@@ -19,7 +19,7 @@ const internalNotice = "Deprecated: Internal to Tandem."
 // enough to notice a new one, because .ci/apidiff lets none be removed.
 func TestAPI_journalGainsNoExport(t *testing.T) {
 	t.Parallel()
-	const released = 492
+	const released = 493
 	got := 0
 	for _, f := range parseWithComments(t, "journal") {
 		got += countExports(f)

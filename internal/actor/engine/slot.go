@@ -39,8 +39,9 @@ type Slot struct {
 	lease    *time.Timer
 	report   goworker.Report
 	isClosed bool
-	stream   *driver.Child // The side on which Serve runs, or nil.
-	boundAt  time.Time     // Zero if it was granted by then.
+	stream   *driver.Child   // The side on which Serve runs, or nil.
+	handler  context.Context // That of the handler while it runs.
+	boundAt  time.Time       // Zero if it was granted by then.
 
 	// Only a local slot has these.
 	follower goworker.Follower // It is set before the call arrives.
@@ -113,6 +114,9 @@ func (s *Slot) Report() goworker.Report {
 
 // Apply carries out an order of the manager.
 func (s *Slot) Apply(o goworker.Order) {
+	if o.IsOverdue {
+		s.reportStop()
+	}
 	s.change(func() {
 		if o.Attempt != nil && !s.report.IsBound {
 			s.bind(o.Attempt)
@@ -126,6 +130,26 @@ func (s *Slot) Apply(o goworker.Order) {
 		}
 		if o.IsOverdue && s.stream != nil {
 			s.stream.MarkWaiting()
+		}
+	})
+}
+
+// reportStop tells the manager which cancel the handler ignores, because nobody may live to see it return.
+func (s *Slot) reportStop() {
+	s.table.mu.Lock()
+	handler, isKnown := s.handler, s.report.Stop != nil
+	s.table.mu.Unlock()
+	if handler == nil || isKnown {
+		return
+	}
+	canceled, ok := errors.AsType[*fault.Canceled](context.Cause(handler))
+	if !ok {
+		return
+	}
+	stop, isClosing := fault.Marshal(canceled, s.key.actor.ID), s.table.node.IsClosed()
+	s.change(func() {
+		if !s.report.HasEnded {
+			s.report.Stop, s.report.IsClosing = &stop, isClosing
 		}
 	})
 }
@@ -320,7 +344,7 @@ func (c *runContext) begin() (refusal error) {
 	if timeout := s.attempt.Timeout; timeout > 0 {
 		c.deadline = c.began.Add(timeout)
 	}
-	s.report.HasBegun = true
+	s.report.HasBegun, s.handler = true, c.Context
 	chans.Signal(s.changed)
 	return nil
 }
@@ -369,6 +393,7 @@ func (c *runContext) end(err error) {
 		}
 		s.report.HasEnded, s.report.Took = true, time.Since(c.began)
 		s.report.SetFacts(facts, stop)
+		s.handler = nil
 		s.noteLoss(&facts)
 		s.stopLease()
 		s.table.leave(s)

@@ -113,6 +113,7 @@ func (s localSlot) Revoke() { s.change(s.revoke) }
 
 // AwaitReturn implements [goworker.Slot].
 func (s localSlot) AwaitReturn(ctx context.Context) bool {
+	s.reportStop()
 	changed := make(chan struct{}, 1)
 	s.change(func() {
 		s.changed = changed

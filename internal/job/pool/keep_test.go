@@ -393,6 +393,21 @@ func TestConcurrency_aJobThatIgnoresItsCancelIsEnded(t *testing.T) {
 	}
 }
 
+func TestConcurrency_jobThatEndsWithItsNeighbourIsInterrupted(t *testing.T) {
+	t.Parallel()
+	testkit.SkipIfShort(t)
+	s := open(t, model(t, Config{Concurrency: 2, Ladder: quick, DrainTimeout: time.Millisecond}))
+	ctx, tracker := s.track("")
+	_, err := stream[int]("hold").Open(ctx, s.near.Portal(s.to.ID()), "", func(ctx context.Context, _ *opener[int], _ any) error {
+		s.begin("deaf", nil).end(t)
+		<-ctx.Done()
+		return nil
+	})
+	if facts := tracker.Facts(); err == nil || !facts.IsInterrupted || facts.NoRetry {
+		t.Errorf("got %v and %+v, want an interruption", err, facts)
+	}
+}
+
 func TestConcurrency_processesCountOnlyForTheirOwnJob(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t)

@@ -32,16 +32,18 @@ func (j *job) noteEnd(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.facts.IsDone = j.isDone
+	t.facts.IsInterrupted = errors.As(err, new(*ReplacedError)) || errors.Is(err, errWorkerExpired)
 	a := j.answer
 	if a == nil {
 		return
 	}
-	t.facts.IsMismatch, t.facts.IsInterrupted = a.isMismatch, a.isInterrupted
+	t.facts.IsMismatch = a.isMismatch
 	t.facts.IsLate = a.hasSeenDeadline() && j.isTimedOut()
 	if j.answeredBeforeStop && !t.facts.IsLate {
 		// A job that has hit a limit may have lost a part of its work, whatever it answers.
 		t.facts.IsDone = a.isDone && !errors.As(err, new(*LimitError))
 		t.facts.HasFailed = a.err != nil && !a.isDone
+		t.facts.IsInterrupted = t.facts.HasFailed && a.isInterrupted
 	}
 }
 

@@ -16,7 +16,8 @@ type Facts struct {
 	IsDone bool
 	// HasFailed says that the handler had run, and returned an error before any stop reached it.
 	HasFailed bool
-	// IsInterrupted says that this error of a worker is only the interruption of work that its job has called.
+	// IsInterrupted says that the job of a pool is not at fault: its error is only the interruption of work that it has
+	// called, or its worker was ended because of another job.
 	IsInterrupted bool
 	// IsMismatch says that the argument does not fit the code, so the handler has not begun.
 	IsMismatch bool

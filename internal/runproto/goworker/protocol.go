@@ -120,11 +120,13 @@ type Report struct {
 
 	IsMismatch bool
 
-	// Nodes of release 0.6.0 do not send what follows.
+	// Nodes of release 0.6.0 do not send what follows. An overdue handler has Stop and IsClosing before its end.
 	Stop      *[]byte `cbor:",omitempty"` // As [fault.Marshal] encodes it. The pointer keeps reports comparable.
 	IsClosing bool    `cbor:",omitempty"`
 	IsDone    bool    `cbor:",omitempty"`
 	HasFailed bool    `cbor:",omitempty"`
+
+	IsInterrupted bool `cbor:",omitempty"`
 }
 
 // SetFacts puts f into r. stop is the encoded f.Stop, or nil.
@@ -132,6 +134,7 @@ func (r *Report) SetFacts(f attempt.Facts, stop *[]byte) {
 	r.Stop, r.IsClosing = stop, f.IsClosing
 	r.IsLate, r.IsMismatch = f.IsLate, f.IsMismatch
 	r.IsDone, r.HasFailed = f.IsDone, f.HasFailed
+	r.IsInterrupted = f.IsInterrupted
 	r.NoRetry, r.RetryIn = f.NoRetry, f.RetryIn
 }
 
@@ -139,7 +142,7 @@ func (r *Report) SetFacts(f attempt.Facts, stop *[]byte) {
 func (r *Report) Facts() attempt.Facts {
 	f := attempt.Facts{
 		IsClosing: r.IsClosing, IsLate: r.IsLate, IsDone: r.IsDone, HasFailed: r.HasFailed,
-		NoRetry: r.NoRetry, RetryIn: max(0, r.RetryIn),
+		NoRetry: r.NoRetry, RetryIn: max(0, r.RetryIn), IsInterrupted: r.IsInterrupted,
 		// A middleware may have turned the refusal into a final error.
 		IsMismatch: r.IsMismatch && !r.NoRetry,
 	}

@@ -62,9 +62,16 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	rules := runopt.Resolve(kind, &spec.Options, policy)
 	spec.Timeout, r.deployWait = rules.Timeout, rules.DeployWait
 	r.timeLimit = timeoutOf(spec)
-	r.repeatsLoss = r.Run.MayRetry() && rules.RepeatsLoss()
-	retriesDrain := r.Run.Retries >= max(r.Run.Attempt, 1) && rules.RetryOn&runopt.OnDrained != 0
+	hasRetry := r.Run.Retries >= max(r.Run.Attempt, 1)
+	retriesLoss := hasRetry && rules.RetryOn&runopt.OnLost != 0
+	r.repeatsLoss = r.Run.MayRetry() && (rules.RepeatsLoss() || retriesLoss)
+	r.retriesTimeout = hasRetry && rules.RetryOn&runopt.OnTimeout != 0
+	retriesDrain := hasRetry && rules.RetryOn&runopt.OnDrained != 0
 	r.repeatsDrain = r.Run.MayRetry() && (rules.RequeueOnDrain || retriesDrain)
+	// Release 0.7.0 has not stored the end of the input. Such a run took no data there, so only its first attempt waits.
+	if kind == runopt.Stored07 && rules.RepeatsLoss() && r.Run.Attempt > 1 {
+		spec.NoInput = true
+	}
 	if spec.NoInput {
 		r.isInputKnown.Store(true)
 	}

@@ -112,7 +112,7 @@ func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {
 		"a cancel":         {"1000", 0, cancel, true, false},
 		"a bad request":    {`"many"`, 0, nothing, true, false},
 		"input":            {"1000", 0, send(data), true, true},
-		"refused input":    {"1000", runopt.OnAny, send(data), false, true},
+		"announced input":  {"1000", runopt.OnAny, send(data), true, true},
 		"the end of input": {"1000", 0, send(job.Input{End: true}), true, true},
 		"the end of none":  {"1000", runopt.OnAny, send(job.Input{End: true}), false, true},
 	} {
@@ -122,6 +122,24 @@ func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {
 			w.manager.Stop(errors.New("maintenance"))
 			if _, ended := d.heard(); len(ended) != 1 || ended[0].NoRetry != tt.noRetry || ended[0].Run.Drained != tt.isDrained {
 				w.Errorf("after %s, the ends are %+v", name, ended)
+			}
+		})
+	}
+}
+
+func TestAttempt_ofRelease070WaitsForNoInputAfterALoss(t *testing.T) {
+	t.Parallel()
+	for kind, want := range map[runopt.Kind]bool{runopt.Stored07: true, runopt.Work: false} {
+		inWorld(t, Limits{}, func(w *world) {
+			spec := job.Spec{Options: runopt.Options{Retries: new(1), RetryOn: runopt.OnLost}}
+			r := &run{output: new(output), assignment: &assignment{run: journal.Run{Attempt: 2, Retries: 1}}}
+			r.assignment.waiting.Kind = kind
+			w.manager.mu.Lock()
+			defer w.manager.mu.Unlock()
+			w.manager.prepareAttempt(r, &spec)
+			delete(w.manager.attempts, r.logID)
+			if spec.NoInput != want {
+				w.Errorf("for the kind %v, NoInput is %t", kind, spec.NoInput)
 			}
 		})
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
@@ -28,7 +29,7 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	traced := m.traceCancel(c.Cause(ctx), telemetry.ScopeRun)
 	m.mu.Lock()
 	why := traced.reach(r)
-	m.reportUniqueCancel(r, why)
+	m.reportCancel(r, why)
 	m.cancelForGood(r, why)
 	m.mu.Unlock()
 	traced.end()
@@ -36,18 +37,31 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	return m.stateForClient(r), err
 }
 
-// reportUniqueCancel tells the dispatcher of the first cancel of r if r is unique, so that no start gets it any more. The
-// canceller may be this node, be of release 0.6.0, or have found no dispatcher. m.mu is held.
-func (m *Manager) reportUniqueCancel(r *run, why error) {
+// reportCancel has the dispatcher store the first cancel of r, if a crash could otherwise start r again, or a start with its
+// unique text could get it. The canceller may be this node, or have found no dispatcher. m.mu is held.
+func (m *Manager) reportCancel(r *run, why error) {
 	cause, ok := errors.AsType[*cluster.Canceled](why)
-	isFirst := ok && !r.isCanceled && m.stopped.Err() == nil
-	if !isFirst || r.Run.Unique == "" || r.Run.IsOver() {
+	isFirst := ok && !r.isCanceled && m.left.Err() == nil
+	isNeeded := r.Run.Unique != "" || r.Run.MayRetry()
+	if !isFirst || !isNeeded || r.Run.IsOver() {
 		return
 	}
 	c := queue.Cancel{ID: identity.New(), Run: r.id, By: cause.Origin().Canceller, Reason: cause.Origin().Reason(), Wave: cause.Wave, Span: cause.Span}
 	m.working.Go(func() {
-		_, _ = m.dispatcher.Cancel(m.stopped, c) // If it fails, the end of r frees the text.
+		for {
+			_, err := m.dispatcher.Cancel(m.left, c)
+			if err == nil || sleep.For(m.left, storePause) != nil || !m.hasOpen(r) {
+				return
+			}
+		}
 	})
+}
+
+// hasOpen reports whether r is still on this node, and has no final end. m.mu is not held.
+func (m *Manager) hasOpen(r *run) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.all[r.id] == r && !r.Run.IsOver()
 }
 
 // awaitCanceled waits until r, which was canceled with why, ends or returns to the queue. If r has a retry left, it

@@ -18,11 +18,14 @@
 //	R13 A run whose assignment is no longer new begins only if the dispatcher
 //	    confirms it again. That refuses a canceled run.
 //	R14 A node that stops gives each run an end. That of a queued run comes
-//	    when its pool has ended the work, however long that takes.
+//	    when its pool has ended the work, however long that takes. A Go handler
+//	    gets its whole grace period.
 //	R15 While a run has a retry left, only the dispatcher gets the end of its attempt,
 //	    when nothing is left of the work. Others see that end only if it is final.
-//	R16 No attempt follows a cancel, a bad request, or an attempt that has taken input
-//	    or its end. Input that no attempt has taken goes to the next.
+//	R16 No attempt follows a cancel, a bad request, or an attempt that has taken input.
+//	    The mere end of the input counts, too, unless a loss repeats the run: then
+//	    the next attempt gets that end. Input that no attempt has taken goes to the next.
+//	    The dispatcher is told of a cancel that a crash could otherwise undo.
 //	    A run counts as drained if only the stop of its node has canceled it.
 //	R17 The latest output of an open run is saved in the history, at a bounded rate,
 //	    unless the run is private. The work never waits for that.
@@ -35,7 +38,8 @@
 //	    is private. So are the large arguments of an unqueued run that fails. While the servers
 //	    are away, they stay in memory, and at the stop the notes get them.
 //	R21 A run whose Go handler ignores a stop stays open until the handler returns, or its
-//	    node is gone. The run and its cancels say so after the grace period.
+//	    node is gone. The run and its cancels say so after the grace period. If it is
+//	    lost then, its first stop still decides whether it is repeated.
 //	R22 A cancel that nobody has asked for ends no run as canceled, except for the drain
 //	    of its node. A cancel that somebody has asked for is named, whatever it crosses.
 //

@@ -81,8 +81,10 @@ type facts struct {
 	mayRetry    bool // The dispatcher decides whether the end is final.
 	mayMove     bool // The dispatcher takes the run back after a mismatch, and nothing shows that it has worked.
 
-	repeatsLoss    bool // The dispatcher repeats the attempt if it is lost.
-	isLocalHandler bool // The work is a Go handler in the process of the manager.
+	repeatsLoss     bool // The dispatcher repeats the attempt if it is lost.
+	retriesTimeout  bool // It retries the attempt after its timeout.
+	isLocalHandler  bool // The work is a Go handler in the process of the manager.
+	isLeasedHandler bool // The work is a Go handler whose own node enforces the lease of the run.
 
 	stop       error // Why the manager has first asked the work to end, or nil.
 	isNodeStop bool  // That was the stop of the manager's node.
@@ -96,11 +98,12 @@ func (m *Manager) outcomeOf(r *run, a answer) outcome {
 	f := facts{
 		answer: a, run: r.Run, node: m.node.ID(), timeout: r.timeLimit,
 		isQueued: r.assignment != nil, isForEntity: r.assignment.isForEntity(),
-		hadInput: r.hadInput.Load(), mayRetry: r.mayRetry(), repeatsLoss: r.repeatsLoss,
+		hadInput: r.hadInput.Load(), mayRetry: r.mayRetry(), repeatsLoss: r.repeatsLoss, retriesTimeout: r.retriesTimeout,
 		stop: context.Cause(r.ctx), isCanceled: r.isCanceled, isReplaced: r.isReplaced, canceledBy: r.canceledBy,
 	}
 	f.isNodeStop = m.stopCause != nil && errors.Is(f.stop, m.stopCause)
 	f.isLocalHandler = r.inGo != nil && r.Run.Actor.Node == f.node.Node
+	f.isLeasedHandler = r.inGo != nil && r.Run.LostAfter > 0
 	// Input is not stored, and a value shows that a handler has worked after all.
 	f.mayMove = r.mayMove() && !f.hadInput && r.output.last <= runs.FramesBefore(&r.Run)
 	return decideOutcome(&f)

@@ -114,6 +114,8 @@ func (m *Manager) hasEndedForGood(r *run) bool {
 	switch {
 	case r.isCanceled, end.Ended.Before(m.stopBegan):
 		return false
+	case end.State == journal.RunLost && end.Canceller.Name != "": // Somebody has canceled it at its actor.
+		return false
 	case end.Drained: // The stop of an actor's node is that node's business.
 		return end.Canceller.Node == m.node.ID().Node
 	}

@@ -62,7 +62,7 @@ func decideOutcome(f *facts) outcome {
 	}
 	o := outcome{event: workEnded, cause: f.cause(), end: f.end}
 	o.end.Run = f.run
-	o.end.Run.Reason = "" // An overdue run has one.
+	o.end.Run.IsOverdue, o.end.Run.Reason = false, ""
 	switch {
 	case f.IsMismatch && f.mayMove && f.stop == nil:
 		o.event = mismatched
@@ -75,8 +75,9 @@ func decideOutcome(f *facts) outcome {
 	if f.HasFailed || f.Stop == nil && !f.IsLate {
 		o.retryIn = f.RetryIn
 	}
-	if f.isUnreturned || f.isLocalHandler && errors.Is(o.cause, errAbandoned) {
-		o.retryIn = exitPause
+	isUnseen := f.isUnreturned || errors.Is(o.cause, errAbandoned)
+	if isUnseen {
+		o.retryIn = f.pauseForHandler()
 	}
 	if f.asksToSnooze() {
 		o.takeSnooze(f)
@@ -89,11 +90,62 @@ func decideOutcome(f *facts) outcome {
 	} else {
 		o.describe(f)
 	}
+	if isUnseen {
+		o.keepFirstStop(f)
+	}
 	if f.isCanceled && !o.isSnooze() {
 		o.nameCancel(f)
 	}
 	o.noRetry = o.noRetry || o.isDone || f.forbidsRetry(o.cause)
 	return o
+}
+
+// pauseForHandler returns how long the next attempt waits for work whose end nobody has seen. It is zero if nothing bounds
+// that work.
+func (f *facts) pauseForHandler() time.Duration {
+	switch {
+	case f.isUnreturned, f.isLocalHandler:
+		return exitPause
+	case f.isLeasedHandler: // As after a crash of the manager.
+		return f.run.LostAfter + leaseMargin
+	}
+	return 0
+}
+
+// keepFirstStop lets the cancel or the timeout that a lost handler has ignored decide about its repeat.
+func (o *outcome) keepFirstStop(f *facts) {
+	c, _ := fault.Cancellation(f.Stop)
+	timeout, isTimedOut := errors.AsType[timeoutError](f.stop)
+	switch {
+	case c != nil && f.isRequestedAtActor(c):
+		queue.NameCancel(&o.end.Run, cancelOf(c))
+		o.wave, o.cancelSpan = c.Wave, c.Span
+		o.noRetry = true
+	case isTimedOut:
+		o.end.Run.Reason = timeout.Error() + "; " + o.end.Run.Reason
+		o.noRetry = o.noRetry || !f.retriesTimeout
+	}
+}
+
+// isRequestedAtActor reports whether somebody has asked for c past the manager.
+func (f *facts) isRequestedAtActor(c *cluster.Canceled) bool {
+	// A program cancels in the name of its node, as that node does when it closes, and at the end of the lease.
+	isNodesOwn := f.IsClosing || errors.As(f.stop, new(*leaseError))
+	if isNodesOwn && f.isHost(c.Origin().Canceller) {
+		return false
+	}
+	return !f.isManagers(c) && !job.IsInterruption(c, f.run.Actor)
+}
+
+// isManagers reports whether the manager has sent c.
+func (f *facts) isManagers(c *cluster.Canceled) bool {
+	own, _ := errors.AsType[*cluster.Canceled](f.stop)
+	return c.Canceller.UUID == f.run.ID || own != nil && own.Wave == c.Wave
+}
+
+// isHost reports whether by is the node of the actor. A cancel for a user has the name of that user.
+func (f *facts) isHost(by identity.ActorID) bool {
+	return by.UUID == f.run.Actor.Node.UUID && by.Name == f.run.Actor.Node.Name
 }
 
 // isDoneInTime reports whether a Go handler has returned its result just before a stop that nobody has asked for.
@@ -109,15 +161,13 @@ func (f *facts) isDoneInTime() bool {
 // drain of its own node.
 func (f *facts) isInterrupted(cause error) bool {
 	if c, _ := fault.Cancellation(cause); c != nil {
-		own, _ := errors.AsType[*cluster.Canceled](f.stop)
-		isManagers := c.Canceller.UUID == f.run.ID || own != nil && own.Wave == c.Wave
-		return !isManagers && !f.isDrain(c) && job.IsInterruption(c, f.run.Actor)
+		return !f.isManagers(c) && !f.isDrain(c) && job.IsInterruption(c, f.run.Actor)
 	}
 	hasWish := f.NoRetry || f.RetryIn > 0 // The handler has decided what its error means.
-	if !f.HasFailed || hasWish || f.ownError() == nil {
+	if hasWish || f.ownError() == nil {
 		return false
 	}
-	return f.IsInterrupted || job.IsInterruption(cause, f.run.Actor)
+	return f.IsInterrupted || f.HasFailed && job.IsInterruption(cause, f.run.Actor)
 }
 
 // isSnooze reports whether the run is to wait again, because its job has asked for that.
@@ -197,9 +247,9 @@ func (f *facts) forbidsRetry(cause error) bool {
 		return true
 	case f.mayRetry && f.hadInput: // Input is not kept, so the next attempt would lack it.
 		return true
-	// The work may still be running. A Go handler on this node ends with the process, for which the retry waits.
+	// The work may still be running. The retry of a Go handler waits for the exit of its process, or for its lease.
 	case errors.Is(cause, errAbandoned):
-		return !f.isLocalHandler
+		return f.pauseForHandler() == 0
 	case cause == nil:
 		return false
 	}
@@ -369,5 +419,5 @@ func (f *facts) isDrain(c *cluster.Canceled) bool {
 	// A program cancels in the name of its node, too. But its node ends an entity also when it has lost the name.
 	isEndOfEntity := f.isForEntity && f.stop == nil && c.Origin().Indirect
 	isHostsOwn := f.IsClosing || isEndOfEntity
-	return isHostsOwn && by.UUID == host.UUID && by.Name == host.Name // A cancel for a user has the name of that user.
+	return isHostsOwn && f.isHost(by)
 }

@@ -79,6 +79,10 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 	closedBy := func(by identity.ActorID) answer {
 		return sent(own, attempt.Facts{Stop: &cluster.Canceled{Canceller: by}, IsClosing: true})
 	}
+	abandoned := func(f attempt.Facts) answer { return answer{Facts: f, err: errAbandoned} }
+	unreturned := func(f attempt.Facts) answer {
+		return answer{Facts: f, err: &cluster.TooSlow{Actor: run.Actor}, isUnreturned: true}
+	}
 	busyHandler := func(f attempt.Facts) answer { return answer{Facts: f, err: busy, looksRefused: true} }
 	for name, c := range map[string]struct {
 		facts
@@ -143,6 +147,17 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		"timeout, then a cancel":    {facts{answer: sent(own, attempt.Facts{}), stop: timeout, isCanceled: true, canceledBy: &queue.Cancel{By: named("omar")}}, "deadline omar, final"},
 		"result before a drain":     {facts{answer: answer{Facts: done, err: byNode, sent: byNode, lateResult: []byte("1")}, stop: byNode, isNodeStop: true}, "ok"},
 		"handler outlasts its node": {facts{answer: answer{err: errAbandoned}, stop: byNode, isNodeStop: true, isLocalHandler: true}, "lost, again in 20s"},
+
+		"neighbour ends its worker":     {facts{answer: sent(own, attempt.Facts{IsInterrupted: true}), repeatsLoss: true}, "lost"},
+		"handler outlasts its manager":  {facts{answer: abandoned(attempt.Facts{}), stop: byNode, isNodeStop: true, isLeasedHandler: true, run: journal.Run{LostAfter: time.Minute}}, "lost, again in 1m10s"},
+		"overdue timeout, then a drain": {facts{answer: abandoned(attempt.Facts{Stop: expiry}), stop: timeout, isLocalHandler: true}, "lost, final, again in 20s"},
+		"the same with a retry":         {facts{answer: abandoned(attempt.Facts{Stop: expiry}), stop: timeout, isLocalHandler: true, retriesTimeout: true}, "lost, again in 20s"},
+		"overdue timeout, then a loss":  {facts{answer: unreturned(attempt.Facts{Stop: expiry}), stop: timeout}, "lost, final, again in 20s"},
+		"overdue cancel, then a loss":   {facts{answer: unreturned(attempt.Facts{Stop: byOmar})}, "lost omar, final, again in 20s"},
+		"the same by its program":       {facts{answer: unreturned(attempt.Facts{Stop: byHost})}, "lost host, final, again in 20s"},
+		"overdue close, then a loss":    {facts{answer: unreturned(attempt.Facts{Stop: byHost, IsClosing: true})}, "lost, again in 20s"},
+		"overdue lease, then a loss":    {facts{answer: unreturned(attempt.Facts{Stop: byHost}), stop: new(leaseError)}, "lost, again in 20s"},
+		"overdue failure, then a loss":  {facts{answer: unreturned(attempt.Facts{Stop: beside})}, "lost, again in 20s"},
 
 		"late result":              {facts{answer: answer{Facts: attempt.Facts{IsLate: true}, hasResult: true}}, "deadline"},
 		"late final error":         {facts{answer: sent(own, attempt.Facts{IsLate: true, NoRetry: true})}, "deadline, final"},

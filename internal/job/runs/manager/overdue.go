@@ -23,6 +23,9 @@ const askHandler = cluster.Func[[]byte, []byte](goworker.HandlerEndpoint)
 // awaitHandler waits for the return of the handler in s, whose call has ended with slow. It reports false if this node
 // stops or loses that of the actor first.
 func (m *Manager) awaitHandler(r *run, s goworker.Slot, slow *cluster.TooSlow) (hasReturned bool) {
+	m.mu.Lock()
+	r.overdueSlot = s
+	m.mu.Unlock()
 	defer time.AfterFunc(overdueAfter, func() {
 		if !s.Report().HasEnded {
 			m.markOverdue(r, slow)
@@ -40,6 +43,7 @@ func (m *Manager) markOverdue(r *run, slow *cluster.TooSlow) {
 		return
 	}
 	r.tooSlow = &cluster.TooSlow{Actor: slow.Actor, Grace: slow.Grace}
+	r.Run.IsOverdue = true
 	r.Run.Reason = fmt.Sprintf("its handler has not returned within %s of %s; the run ends when it does, or when its process ends", slow.Grace, r.describeStop())
 	m.report(r)
 	r.wakeReaders()

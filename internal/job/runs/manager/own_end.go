@@ -32,6 +32,16 @@ func (m *Manager) takeOwnEnd(r *run, a *answer) {
 	*a = answer{Facts: a.Facts, end: end, hasResult: own.Exit == nil}
 }
 
+// takeLateResult gives a the result that a stop has crossed, if that counts, so that a large one is stored before the end.
+func (m *Manager) takeLateResult(r *run, a *answer) {
+	if a.lateResult == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a.end.Result = m.outcomeOf(r, *a).end.Result
+}
+
 // storedJSON returns what a run stores if its actor sends result.
 func storedJSON(result value.Data) (value.JSON, error) {
 	isOld := func() bool { return false }

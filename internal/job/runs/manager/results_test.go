@@ -45,6 +45,22 @@ func TestResults_R20_areStoredBeforeTheEndIfLargeAndNotPrivate(t *testing.T) {
 	}
 }
 
+func TestResults_R20_areStoredIfADrainHasCrossedThem(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.emptyQueue()
+		drain := &cluster.Canceled{Canceller: w.far.ID(), Cause: cluster.ErrMoved}
+		a := answer{err: drain, sent: drain, lateResult: []byte(strconv.Quote(strings.Repeat("x", journal.MaxRecordResult)))}
+		a.IsDone = true
+		r := &run{ctx: w.Context(), state: running, output: new(output)}
+		w.manager.takeLateResult(r, &a)
+		w.manager.storeLarge(r, &a)
+		if len(requestsOf[*queue.Piece](d)) == 0 {
+			w.Error("the result is not stored")
+		}
+	})
+}
+
 func TestResults_R20_holdUpNoDrain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {

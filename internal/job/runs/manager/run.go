@@ -47,19 +47,21 @@ type run struct {
 	wave       identity.UUID      // Of the cancel that has ended it.
 	cancelSpan [25]byte           // The latest span of that cancel.
 
-	tooSlow *cluster.TooSlow // Nil unless its handler has outlasted the grace period of a stop.
-	overdue chan struct{}    // Closed when tooSlow is set. It is made on first use.
+	tooSlow     *cluster.TooSlow // Nil unless its handler has outlasted the grace period of a stop.
+	overdue     chan struct{}    // Closed when tooSlow is set. It is made on first use.
+	overdueSlot goworker.Slot    // Nil unless its call has given up on the handler. It knows which stop came first.
 
-	decided      chan struct{} // Closed when the dispatcher has the end, or the run is returned; nil without a retry left.
-	undecidedEnd *runs.End     // The end of the attempt until then.
-	isRetried    bool          // That end was not final.
-	noRetry      bool          // No attempt may follow.
-	retryIn      time.Duration
-	isDone       bool // It has failed after its work was done.
-	hadInput     atomic.Bool
-	repeatsLoss  bool        // The dispatcher repeats the attempt if it is lost, and so must know of its input.
-	isInputKnown atomic.Bool // It takes none, or the dispatcher knows that it gets data.
-	repeatsDrain bool        // The dispatcher repeats the attempt after a drain, unless it has taken input.
+	decided        chan struct{} // Closed when the dispatcher has the end, or the run is returned; nil without a retry left.
+	undecidedEnd   *runs.End     // The end of the attempt until then.
+	isRetried      bool          // That end was not final.
+	noRetry        bool          // No attempt may follow.
+	retryIn        time.Duration
+	isDone         bool // It has failed after its work was done.
+	hadInput       atomic.Bool
+	repeatsLoss    bool        // The dispatcher repeats the attempt if it is lost, and so must know of its input.
+	isInputKnown   atomic.Bool // It takes none, or the dispatcher knows that it gets data.
+	repeatsDrain   bool        // The dispatcher repeats the attempt after a drain, unless it has taken input.
+	retriesTimeout bool        // The dispatcher retries the attempt after its timeout.
 
 	timeLimit  time.Duration // The timeout of the attempt.
 	deployWait time.Duration

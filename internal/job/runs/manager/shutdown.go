@@ -19,6 +19,7 @@ const (
 	// groupTimeout is how long Leave waits for the end of runs that others wait for, beyond the ladders of its pools. A
 	// run of a group that takes longer is lost.
 	groupTimeout    = 5 * time.Second
+	graceMargin     = 2 * time.Second       // How long after the grace period of a Go handler its end may arrive.
 	concludeTimeout = 5 * time.Second       // How long a drain waits for the outcomes of runs whose calls have ended.
 	keepUnread      = time.Minute           // How long after its end an unread run holds up a drain.
 	drainPoll       = 20 * time.Millisecond // How often a drain checks whether it is done.
@@ -169,27 +170,27 @@ func (m *Manager) hasNone(selects func(*run) bool) bool {
 
 // Leave is called after [Manager.CancelAll], and gives every remaining run an end. It first waits for work whose end
 // lets other runs begin: in local pools until ctx is done, which means that the pools stopped, and then for
-// groupTimeout. A run that is still working becomes lost if a retry, or a run with the same Group or Unique, must not
-// overlap with it. Finally Leave saves the large results that the history lacks, and waits briefly for the registrars to
-// store the records.
+// groupTimeout, or for the longer grace period of a Go handler. A run that is still working becomes lost if a retry, or a run
+// with the same Group or Unique, must not overlap with it. Finally Leave saves the large results that the history lacks,
+// and waits briefly for the registrars to store the records.
 func (m *Manager) Leave(ctx context.Context) {
+	begun, graces := time.Now(), m.graces()
 	m.await(ctx, func() bool {
 		return m.hasNone(func(r *run) bool { return r.isAwaited() && r.pool != nil })
 	})
 	ending, stop := context.WithTimeout(context.Background(), groupTimeout)
 	defer stop()
 	m.await(ending, func() bool { return m.hasNone((*run).isAwaited) })
+	m.await(context.Background(), func() bool {
+		waited := time.Since(begun) - graceMargin
+		return m.hasNone(func(r *run) bool { return r.isAwaited() && waited < graces[r] })
+	})
 	m.mu.Lock()
 	for _, r := range m.all {
-		why := context.Cause(r.ctx)
-		if r.mustBeAlone() {
-			// This records the run as lost, which says that its work may still be running.
-			why = errAbandoned
-		}
 		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun. The
 		// latter needs no end, because only its client knows of it.
 		if r.transition(nodeStopped) {
-			m.conclude(r, new(m.outcomeOf(r, answer{err: why})))
+			m.conclude(r, new(m.outcomeOf(r, r.unseenEnd())))
 		}
 	}
 	// Send the ends through the journal, too, in case there is no dispatcher.
@@ -203,6 +204,33 @@ func (m *Manager) Leave(ctx context.Context) {
 	// Stop talking to the dispatcher, which has confirmed all ends or is out of time.
 	m.stopExchanges()
 	_ = m.node.Journal().AwaitReports(flushing) // The node must stop even without registrars.
+}
+
+// graces returns how long the Go handlers may take to end, except for those that are overdue already.
+func (m *Manager) graces() map[*run]time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	graces := make(map[*run]time.Duration)
+	for _, r := range m.all {
+		if r.inGo != nil && r.tooSlow == nil {
+			graces[r] = r.inGo.Grace
+		}
+	}
+	return graces
+}
+
+// unseenEnd returns the answer for r, whose work outlasts its node. The manager's lock is held.
+func (r *run) unseenEnd() answer {
+	a := answer{err: context.Cause(r.ctx)}
+	if r.mustBeAlone() {
+		a.err = errAbandoned // This records the run as lost, which says that its work may still be running.
+	}
+	if r.overdueSlot != nil {
+		report := r.overdueSlot.Report()
+		seen := report.Facts()
+		a.Stop, a.IsClosing = seen.Stop, seen.IsClosing
+	}
+	return a
 }
 
 // Wait waits until the work of all runs has ended, and forgets them.

@@ -192,6 +192,7 @@ func (m *Manager) do(r *run, s *runs.StartRequest, awaitsWork bool) {
 	}
 	r.closePrinted()
 	m.unguard(r, &s.Spec, &a)
+	m.takeLateResult(r, &a)
 	m.storeLarge(r, &a)
 	m.finish(r, a)
 }

@@ -66,7 +66,7 @@ func (m *Manager) countDown(ctx context.Context, r *run, client clientState) {
 	defer m.mu.Unlock()
 	if ctx.Err() == nil {
 		why := m.canceledByNode(fmt.Errorf("nobody was attached for %v", r.unattended))
-		m.reportUniqueCancel(r, why)
+		m.reportCancel(r, why)
 		m.cancelForGood(r, why)
 	}
 }

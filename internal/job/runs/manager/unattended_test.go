@@ -25,3 +25,24 @@ func TestUnattended_asksAboutAGatewayOnlyIfTheReaderUsedOne(t *testing.T) {
 		})
 	}
 }
+
+// A crash while the work is still ending would otherwise start the run again.
+func TestUnattended_R16_cancelIsRepeatedUntilItIsStored(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.spawn(w.far, slowToEnd(5*time.Minute))
+		d := w.offerAttempt(tidy)
+		d.change(func() { d.isAway = true })
+		w.manager.mu.Lock()
+		r := w.manager.all[d.run.ID]
+		r.unattended = 0
+		w.manager.resetUnattended(r)
+		w.manager.mu.Unlock()
+		time.Sleep(2 * time.Minute)
+		d.change(func() { d.isAway = false })
+		if _, ended := d.heard(); len(ended) > 0 || len(d.cancels()) != 1 {
+			w.Errorf("the dispatcher has the cancels %+v, and the ends %+v", d.cancels(), ended)
+		}
+		time.Sleep(5 * time.Minute)
+	})
+}
