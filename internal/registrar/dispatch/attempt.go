@@ -280,7 +280,7 @@ func (s *queueState) checkAssigned(ids []identity.UUID, entries []*store.Entry) 
 		}
 		// The store has the last word on which node has the run.
 		a.run.Node = e.Record.Run.Node
-		a.run.Reason = e.Record.Run.Reason // It tells whether the run is overdue.
+		a.run.IsOverdue = e.Record.Run.IsOverdue
 		s.losses.watch(&e.Record.Run)
 		if m := s.markers.ofTreeWith(&a.run); m != nil && a.cancel == nil {
 			a.cancel = cancelFor(ids[i], &m.Cancel)
