@@ -181,6 +181,7 @@ func TestCancel_R16IsFinalOnASilentNode(t *testing.T) {
 
 func TestRetry_repeatsDrainedRunsAndNamedOnes(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
+		f.isAtMostOnce = true
 		m, c := f.add("a"), batches.ClientOf(f.Node)
 		batch := identity.New()
 		inBatch := func(s *job.Spec) { s.Batch = batch }

@@ -64,6 +64,7 @@ func TestEnd_outlastsANodeThatCannotReachTheStore(t *testing.T) {
 			t.Run(name+" "+kind, func(t *testing.T) {
 				t.Parallel()
 				inFarm(t, manager.Limits{}, func(f *farm) {
+					f.isAtMostOnce = true
 					a := f.add("a")
 					run := start(f)
 					f.cluster.Cut(a.node, nil)

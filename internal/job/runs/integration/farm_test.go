@@ -28,6 +28,8 @@ type farm struct {
 	limits   manager.Limits
 	managers []*machine
 	cleanUp  time.Duration // How long a long job takes to end after its cancel.
+	// isAtMostOnce makes the runs of submit end with their first attempt.
+	isAtMostOnce bool
 
 	mu      sync.Mutex
 	begun   []int  // The arguments of the jobs, in the order of their starts.
@@ -149,6 +151,7 @@ func jobSpec(n int) job.Spec {
 
 func (f *farm) submit(spec job.Spec) journal.Run {
 	f.Helper()
+	spec.AtMostOnce = spec.AtMostOnce || f.isAtMostOnce
 	run, err := f.Starter().Queue(f.as("alice"), "farm", spec)
 	if err != nil || run.State != journal.RunQueued {
 		f.Fatalf("a new run is %q, %v", run.State, err)

@@ -130,6 +130,7 @@ func TestCancel_R4_reachesWorkThatRuns(t *testing.T) {
 func TestCancel_saysIfItIsNotKept(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.isAtMostOnce = true
 		f.add("a")
 		run := f.submitLong()
 		f.cluster.Isolate(f.Node)
@@ -177,6 +178,7 @@ func TestQueue_aRunOnASilentNodeIsNotOver(t *testing.T) {
 func TestQueue_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.isAtMostOnce = true
 		a, run := f.beginInSilence()
 		f.cluster.Kill(a.node)
 		f.cluster.ReportGone(a.node)
@@ -189,6 +191,7 @@ func TestQueue_aRunIsLostWithTheNodeThatItWasHandedTo(t *testing.T) {
 func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.isAtMostOnce = true
 		a := f.add("a")
 		all := f.submitAll(3)
 		time.Sleep(time.Second / 2)
@@ -226,6 +229,7 @@ func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
 func TestQueue_stopsRunsThatWereDeclaredLost(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.isAtMostOnce = true
 		a := f.add("a")
 		run := f.submitLong()
 		time.Sleep(time.Second)

@@ -116,6 +116,7 @@ func TestStored_Q1_refusesRunsWhenItIsFull(t *testing.T) {
 
 func TestStored_Q3_Q4_aCrashLosesOnlyWhatRuns(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
+		f.isAtMostOnce = true
 		a, b := f.add("a"), f.add("b")
 		all := f.submitAll(30)
 		time.Sleep(2500 * time.Millisecond)

@@ -24,6 +24,7 @@ func TestTail_outlastsTheCrashOfTheNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inStoredFarm(t, func(f *storedFarm) {
+				f.isAtMostOnce = true
 				m := f.add("a")
 				run := start(f)
 				time.Sleep(3 * time.Second)

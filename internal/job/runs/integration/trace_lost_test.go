@@ -14,7 +14,9 @@ func TestTraceOf_outlastsTheCrashOfTheNode(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		m := f.add("a")
 		span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{7}, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled})
-		run, err := f.Starter().Queue(trace.ContextWithSpanContext(f.as("alice"), span), "farm", jobSpec(longJob))
+		spec := jobSpec(longJob)
+		spec.AtMostOnce = true
+		run, err := f.Starter().Queue(trace.ContextWithSpanContext(f.as("alice"), span), "farm", spec)
 		f.cluster.check(err)
 		time.Sleep(3 * time.Second)
 		f.cluster.Kill(m.node)
