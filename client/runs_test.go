@@ -78,7 +78,7 @@ func (p path) values(t *testing.T) {
 		}
 	}
 	wantAs[*cluster.BadMessage](t, errOf(outcome(t, cluster.Func[int, string](double), jobs, 1, options{})), "result")
-	wantAs[*cluster.BadMessage](t, errOf(outcome(t, cluster.Func[string, int](double), jobs, "x", options{})), "argument")
+	wantAs[*cluster.BadMessage](t, errOf(outcome(t, cluster.Func[string, int](double), jobs, "x", options{DeployWait: -1})), "argument")
 }
 
 func (p path) ends(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -131,7 +132,10 @@ func TestQueue_doesNotHoldUpAClosingNode(t *testing.T) {
 			results <- err
 			return none, context.Cause(ctx)
 		})))
-		must.Get(importFile.Queue(t.Context(), files, cluster.None{}, cluster.RunOptions{}))
+		// A node waits for the handlers of runs before it closes, so only that of a call meets the close.
+		var calling sync.WaitGroup
+		defer calling.Wait()
+		calling.Go(func() { _, _ = importFile.Call(t.Context(), files, cluster.None{}) })
 		time.Sleep(5 * time.Second)
 		if err := node.Close(); err != nil {
 			t.Error(err)

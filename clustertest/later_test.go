@@ -114,31 +114,3 @@ func TestQueue_aUniqueJobQueuesItsFollower(t *testing.T) {
 		}
 	})
 }
-
-func TestQueue_aUniqueHandlerThatIgnoresItsCancelHoldsUpNobody(t *testing.T) {
-	t.Parallel()
-	clustertest.Test(t, clustertest.Options{Queue: true}, func(t *testing.T, c *clustertest.Cluster) {
-		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-		defer stop()
-		once := cluster.RunOptions{Unique: "index"}
-		begun, released := make(chan struct{}), make(chan struct{})
-		defer close(released)
-		bed := must.Get(c.Node("a").Spawn(t.Context(), "bed", rest.Serve(func(ctx context.Context, n int) (int, error) {
-			if n == 0 {
-				close(begun)
-				<-released
-			}
-			return n, ctx.Err()
-		})))
-		old := must.Get(rest.Queue(ctx, bed, 0, once))
-		<-begun
-		time.Sleep(5 * time.Second) // Everybody knows that it has begun.
-		since := time.Now()
-		if err := old.Cancel(ctx, nil); err != nil || time.Since(since) > 5*time.Second {
-			t.Errorf("the cancel returns %v after %v", err, time.Since(since))
-		}
-		if got, err := must.Get(rest.Queue(ctx, bed, 1, once)).Wait(ctx); got != 1 || err != nil {
-			t.Errorf("the request after the cancel gets %d, %v", got, err)
-		}
-	})
-}

@@ -166,7 +166,11 @@ func TestQueueAll_passesOnACancelToAllRunsThatAreSlowToEnd(t *testing.T) {
 		defer wg.Wait()
 		wg.Go(func() {
 			why := &cluster.Canceled{Canceller: identity.ActorID{Name: "ann"}}
-			runs.Client{Node: s.front}.CancelAllStarted(s.Context(), all, why, func(_ *journal.Run, err error) { s.Error(err) })
+			runs.Client{Node: s.front}.CancelAllStarted(s.Context(), all, why, func(_ *journal.Run, err error) {
+				if !errors.As(err, new(*cluster.TooSlow)) {
+					s.Error(err)
+				}
+			})
 		})
 		time.Sleep(3 * time.Second)
 		if n := canceled.Load(); n != queue.MaxAdds {

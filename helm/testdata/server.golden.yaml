@@ -637,7 +637,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: tandem-keys-ecf97763
+  name: tandem-keys-d98b31a0
   annotations:
     argocd.argoproj.io/hook: Sync
     argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
