@@ -88,7 +88,8 @@ func (d *weekDiary) findRuns() {
 			d.runs, d.byRun[e.name] = append(d.runs, r), r
 		}
 		if r.ticket == 0 {
-			r.ticket, r.kind, r.asked = e.number, asked[e.number].name, asked[e.number].at
+			r.ticket = e.number
+			r.kind, r.asked = asked[e.number].name, asked[e.number].at
 		}
 		r.add(e)
 	}
