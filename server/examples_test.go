@@ -62,7 +62,7 @@ func TestExampleOutbox_queuesEachCommittedRowOnce(t *testing.T) {
 	testkit.Eventually(t, "the run of the row that is left", func() bool { return slices.Equal(results(), []string{"queued"}) })
 	exec(`DROP TABLE pin; UPDATE outbox SET due = now()`)
 
-	add("unknown", "refused", (*sql.Tx).Commit)
+	exec(`INSERT INTO outbox (kind, arg) VALUES ('damaged', '{')`)
 	add(echo, "rolled back", (*sql.Tx).Rollback)
 	add(echo, "a", (*sql.Tx).Commit)
 	add(echo, "b", (*sql.Tx).Commit)
@@ -80,6 +80,6 @@ func TestExampleOutbox_queuesEachCommittedRowOnce(t *testing.T) {
 	testkit.Eventually(t, "one run for each committed row, and only the refused row left", func() bool {
 		var left string
 		noError(t, db.QueryRowContext(ctx, `SELECT coalesce(string_agg(kind, ','), '') FROM outbox`).Scan(&left))
-		return left == "unknown" && slices.Equal(results(), []string{"a", "b", "claimed", "queued"})
+		return left == "damaged" && slices.Equal(results(), []string{"a", "b", "claimed", "queued"})
 	})
 }

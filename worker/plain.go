@@ -121,7 +121,7 @@ func hasRareJobMembers(f *Frame) bool {
 	hasFailure := f.Type+f.Message+f.Trace+f.Code != "" || f.NoRetry || f.RetryMS != 0
 	hasCancel := f.Canceller+f.Reason+f.Left != "" || f.GraceMS != 0 || f.Safe
 	hasOtherWork := len(f.Others)+len(f.Helpers) > 0 || f.After != nil || f.AfterURL+f.AfterToken+f.AfterProblem != ""
-	hasFacts := f.Done || f.Late
+	hasFacts := f.Done || f.Late || f.Interrupted
 	hasEnd := hasFailure || hasCancel || hasFacts
 	return hasEnd || hasOtherWork
 }

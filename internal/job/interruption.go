@@ -34,12 +34,11 @@ func areInterruptions(members []error, actor identity.ActorID) (hasOne bool) {
 	for _, member := range members {
 		c, _ := fault.Cancellation(member)
 		isOwnCancel := c != nil && (c.Origin().Canceller.UUID == actor.UUID || IsOwnCancel(c))
-		switch {
-		case IsInterruption(member, actor):
-			hasOne = true
 		// An interruption is often joined with the cancels that it has caused, or with the deadline that has ended a wait.
-		case isOwnCancel, errors.Is(member, context.DeadlineExceeded):
-		default:
+		isEffect := isOwnCancel || errors.Is(member, context.DeadlineExceeded)
+		if IsInterruption(member, actor) {
+			hasOne = true
+		} else if !isEffect {
 			return false
 		}
 	}

@@ -39,7 +39,7 @@ var shown = map[reflect.Type]struct{ status, messages string }{
 	reflect.TypeFor[queue.ScheduleState](): { // Reason is the dispatcher's own text.
 		status: "ScheduleKey Timing Actor Endpoint Declared Paused Next LastRun LastAt LastState Failures Skipped Reason Options",
 	},
-	reflect.TypeFor[runopt.ScheduleOptions](): {status: "Timeout Retries RetryOn RetryDelay RequeueOnDrain DeployWait LostAfter Priority Label Unique Expires"},
+	reflect.TypeFor[runopt.ScheduleOptions](): {status: "Timeout Retries RetryOn RetryDelay RequeueOnDrain AtLeastOnce AtMostOnce DeployWait LostAfter Priority Label Unique Expires"},
 
 	reflect.TypeFor[queue.ScheduleKey](): {status: "Owner Name"},
 	reflect.TypeFor[queue.Timing]():      {status: "Cron Timezone Overlap"},

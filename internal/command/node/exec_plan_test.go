@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -128,16 +129,16 @@ func TestProgressLine_keepsTheTextOfAJobOnOneLine(t *testing.T) {
 	}
 }
 
-func TestExec_givesThePresetNoDeployWaitForAnEntity(t *testing.T) {
+func TestExec_leavesTheWordsAboutRepeatsToTheServers(t *testing.T) {
 	t.Parallel()
-	for target, wantsWait := range map[string]bool{"shop/mail": true, "entity:cart:7/expire": false} {
+	for flag, want := range map[string]runopt.Policy{"--at-least-once": {AtLeastOnce: true}, "--at-most-once": {NoRetries: true}} {
 		var e execution
 		cmd := execCommand()
 		e.connection = addConnection(new(cobra.Command))
 		e.Name = "ann"
-		err := errors.Join(cmd.ParseFlags([]string{"--at-least-once"}), e.parse(cmd, []string{target}))
-		if err != nil || e.job.RetryOn == 0 || (e.job.DeployWait > 0) != wantsWait {
-			t.Errorf("%s gets %+v, %v", target, e.job.Options, err)
+		err := errors.Join(cmd.ParseFlags([]string{flag}), e.parse(cmd, []string{"shop/mail"}))
+		if err != nil || e.job.Policy() != want || !e.job.Queue {
+			t.Errorf("%s gives %+v, %v", flag, e.job.Options, err)
 		}
 	}
 }

@@ -289,7 +289,8 @@ func TestReport_hasTheRunsThatADrainHasEnded(t *testing.T) {
 	var m memory
 	canceledBy := func(who string) func(*journal.RunRecord) {
 		return func(r *journal.RunRecord) {
-			r.Run.State, r.Run.Canceller.Name, r.Run.Drained = journal.RunCanceled, who, who == "a"
+			r.Run.State, r.Run.Canceller.Name = journal.RunCanceled, who
+			r.Run.Drained = who == "a"
 		}
 	}
 	m.add(3, "a", "its node was drained", canceledBy("a"))

@@ -144,7 +144,8 @@ func resultOf(run journal.Run, data string) *queue.Piece {
 
 func TestResult_Q37IsTakenIfTheStoreHasLostTheAssignment(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, b, id := w.join("a", "job"), w.join("b", "job"), w.add(retries(1, 0))
+		a, b := w.join("a", "job"), w.join("b", "job")
+		id := w.add(retries(1, 0))
 		beforeFirst := w.backup()
 		first := w.begins(a, id)
 		beforeSecond := w.backup()

@@ -112,7 +112,7 @@ const (
 
 var (
 	asEvents       = []string{"Accept: text/event-stream"}
-	asHerUniqueRun = []string{"Prefer: respond-async", "X-Tandem-Unique: " + secret("alice", "unique")}
+	asHerUniqueRun = []string{"Prefer: respond-async", "X-Tandem-Unique: " + secret("alice", "unique") + "-program"}
 )
 
 // table has each route that returns a record. Rows that add work come last, so that lists stay short.

@@ -275,6 +275,9 @@ func (w *world) addWork(owner string) *strings.Replacer {
 	run("RUNNING", function("wait"), `"progress"`)
 	run("QUEUED", function("succeed", "X-Tandem-Batch: "+delayed, "X-Tandem-Delay: 1h",
 		"X-Tandem-Unique: "+secret(owner, "unique"), "X-Tandem-Group: "+secret(owner, "group")), `"queued"`)
+	run("HOLDER", request{line: "POST /v1/exec/program", body: "{}", headers: []string{
+		"X-Tandem-Delay: 1h", "X-Tandem-Unique: " + secret(owner, "unique") + "-program", "X-Tandem-Group: " + secret(owner, "group"),
+	}}, `"queued"`)
 	canceled := run("CANCELED", function("wait"), `"progress"`)
 	w.await(me, request{line: "DELETE /v1/runs/" + canceled + "?reason=" + secret(owner, "reason")}, `"canceled"`)
 	note("CALL", w.send(atGateway, me, function("fail")).header.Get("X-Tandem-Context"), `"call":true`)
