@@ -154,14 +154,13 @@ func (v *weekVerdict) judgeRequests(punctual weekTime) {
 	for name, requests := range services {
 		for _, r := range requests {
 			from := weekTime(r.fence)
-			to := from + 2*punctual
-			if v.healthyUntil(from) < to {
+			to := min(from+2*punctual, v.healthyUntil(from))
+			if slices.ContainsFunc(requests, func(e weekEntry) bool { return e.event == "served" && e.at > from && e.at <= to }) {
+				v.counts["requests: "+name]++
 				continue
 			}
-			v.counts["requests: "+name]++
-			isServed := slices.ContainsFunc(requests, func(e weekEntry) bool { return e.event == "served" && e.at >= from && e.at <= to })
 			isWanted := slices.ContainsFunc(requests, func(e weekEntry) bool { return weekTime(e.fence) <= to && e.at >= to-weekSecond })
-			if isWanted && !isServed {
+			if isWanted && to == from+2*punctual {
 				v.fault("%s has served no request from %v to %v, in a healthy cluster", name, from, to)
 				break
 			}
