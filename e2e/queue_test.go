@@ -23,7 +23,7 @@ func TestQueue_outlastsTheNodesOfItsPool(t *testing.T) {
 	t.Parallel()
 	c, jobs := newQueueCluster(t, bin, 1), numbered("job", 6)
 	node := c.worker(bin, "crashed", gatePool, "--state-dir", c.path("machine"))
-	batch := c.queue(bin, jobs, "gate")
+	batch := c.queue(bin, jobs, "gate", "--at-most-once")
 	c.awaitBegun(1)
 	node.stop(syscall.SIGKILL)
 

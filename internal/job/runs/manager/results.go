@@ -171,7 +171,7 @@ func (m *Manager) loseUnstored(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.unstored {
-		// Log: The node has stopped while the servers were away, and could not write to a state directory. So the large
+		// Log: The node has stopped while the servers were away, and could not write to a state directory, so the large
 		// `content` of `run`, which is its result or its arguments, is gone. Queue the work again.
 		m.log.Error("content of a run is lost", slog.String("run", r.id.String()), slog.String("content", r.large.Kind.String()), slog.Any("error", err))
 		if r.large.Kind == queue.OfResult {
