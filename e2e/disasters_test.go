@@ -165,7 +165,7 @@ func TestLongDisaster_aMachineIsGoneForGood(t *testing.T) {
 	h := newLoneTandem(t, "").newServerHome()
 	h.serve("server")
 	_, node := h.addMachine("--pool=later=sleep 600")
-	run := h.eventually("exec", "--queue", "later")
+	run := h.eventually("exec", "--queue", "--at-most-once", "later")
 	h.await(run, "runs", "--state=running", "-o", "name")
 	node.stop(syscall.SIGKILL)
 	h.eventually(advised(t, h.awaitAdvice("evict", "explain", run), "evict")...)

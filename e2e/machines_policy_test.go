@@ -123,7 +123,7 @@ func TestLongEphemeral_machineReturnsWithItsToken(t *testing.T) {
 	awaitJoin(stopped.start(append(join, "--name=stopped")...)).stop(syscall.SIGTERM) // The flag also counts later.
 	awaitJoin(early.start(append(join, "--name=early")...)).stop(syscall.SIGTERM)
 	asleep := awaitJoin(s.withHome().start(append(join, "--name=asleep")...))
-	id := s.expect(0, ``, "exec", "sh", "-d", "--queue", "--", "echo begun; exec sleep 600")
+	id := s.expect(0, ``, "exec", "sh", "-d", "--queue", "--at-most-once", "--", "echo begun; exec sleep 600")
 	s.await(`begun`, "logs", id)
 	asleep.signal(syscall.SIGSTOP)
 	awaitSlowly(t, s.checkNoMachines)
@@ -232,7 +232,7 @@ func (s *soleServer) wave(join []string, number, size int) {
 	for _, m := range machines {
 		awaitJoin(m)
 	}
-	s.expect(0, ``, "exec", "work", "-d", "--each", list)
+	s.expect(0, ``, "exec", "work", "-d", "--at-most-once", "--each", list) // No run may be left for the next wave.
 	askUntil(s.T, "a run on each machine", func() bool {
 		begun, _ := filepath.Glob(filepath.Join(dir, "*.begun"))
 		return len(begun) == size

@@ -149,9 +149,9 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 		}
 		return strings.Join(p.printed(), "\n")
 	}
-	queue := func(script string) (id string) {
+	queue := func(script string, flags ...string) (id string) {
 		t.Helper()
-		words := strings.Fields(succeeds("exec sh --queue --", script)) // A note about a fault may come first.
+		words := strings.Fields(succeeds("exec sh --queue", append(flags, "--", script)...)) // A note about a fault may come first.
 		return words[len(words)-1]
 	}
 	worker.exits(7, `its certificate is not that of the cluster`, "join https://example.com --token "+join)
@@ -182,7 +182,7 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 	}
 	clients.finish(t)
 
-	begun := queue("echo begun; sleep 600")
+	begun := queue("echo begun; sleep 600", "--at-most-once")
 	tandem(laptop, "logs -f "+begun).prints(1, `^begun$`)
 	machine.signal(syscall.SIGSTOP) // So it takes no part in its removal.
 	// The servers may still be finding each other. Then the command says what is left, which ends by itself.

@@ -73,9 +73,9 @@ func (c *queueCluster) notingPool(workers int) string {
 }
 
 // queueNotes queues jobs for notingPool.
-func (c *queueCluster) queueNotes(jobs []string) string {
+func (c *queueCluster) queueNotes(jobs []string, flags ...string) string {
 	c.Helper()
-	return c.queue(bin, jobs, "note/run", "--json", `"{}"`)
+	return c.queue(bin, jobs, append([]string{"note/run", "--json", `"{}"`}, flags...)...)
 }
 
 func TestQueue_acceptsRunsWhileThePoolLoads(t *testing.T) {
@@ -114,7 +114,7 @@ func TestQueue_keepsNoRunBehindALongOne(t *testing.T) {
 	c.wantOnce(slices.Concat(first, jobs))
 }
 
-// A backup has all that the store has.
+// A backup has all that the store has. Only a run that cannot start again can do without its request.
 func TestLongQueue_forgetsPrivateRequestsWhenRunsBegin(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
@@ -122,7 +122,7 @@ func TestLongQueue_forgetsPrivateRequestsWhenRunsBegin(t *testing.T) {
 		c := newQueueCluster(t, bin, 1, flags...)
 		c.worker(bin, "work", gatePool+"    history: false\n    accept: {env: [SECRET]}\n")
 		for _, name := range []string{"first", "second"} {
-			c.node(bin, "exec", "-d", "--queue", "-e", "SECRET=variable-of-"+name, "gate", "--", "argument-of-"+name)
+			c.node(bin, "exec", "-d", "--queue", "--at-most-once", "-e", "SECRET=variable-of-"+name, "gate", "--", "argument-of-"+name)
 		}
 		c.awaitBegun(1)
 		awaitStored := func(want ...string) {
@@ -215,7 +215,7 @@ func TestLongQueue_losesOneRunForEachWorkerAtMost(t *testing.T) {
 		const workers = 4
 		c := newQueueCluster(t, bin, 1, append(flags, "--queue-for", "note")...)
 		jobs := slices.Concat(numbered("before", 150*times), []string{"crash"}, numbered("after", 100))
-		batch, settings := c.queueNotes(jobs), c.notingPool(workers)
+		batch, settings := c.queueNotes(jobs, "--at-most-once"), c.notingPool(workers)
 		node := c.launchNode(bin, "first", settings, "--state-dir", c.path("machine"))
 		c.write("crash", strconv.Itoa(node.cmd.Process.Pid))
 		c.write("loaded", "y")

@@ -28,13 +28,14 @@ type stalled struct {
 	batch string
 }
 
-func newStalled(t *testing.T, jobs string) *stalled {
+// newStalled queues the batch with these flags.
+func newStalled(t *testing.T, jobs string, flags ...string) *stalled {
 	s := &stalled{runCluster: newRunCluster(t)}
 	count := len(strings.Fields(jobs))
 	s.write("gated.yaml", fmt.Sprintf(gatedPool, count))
 	s.write("list", jobs)
 	s.work = s.gatedWorker("work")
-	out, _, _ := run(t, s.env, "node", s.each()...)
+	out, _, _ := run(t, s.env, "node", s.each(flags...)...)
 	s.batch = strings.TrimSpace(out)
 	askUntil(t, "the jobs", func() bool { return len(strings.Fields(s.begun())) == count && len(s.ids("running")) == count })
 	s.work.signal(syscall.SIGSTOP)
@@ -148,7 +149,7 @@ func TestLongRuns_getTheirCancelsWhenTheirNodeIsBack(t *testing.T) {
 func TestLongRuns_onASilentNodeRunAgainOnRequest(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
-	s := newStalled(t, "a\nb\nc\n")
+	s := newStalled(t, "a\nb\nc\n", "--at-most-once")
 	s.gatedWorker("other")
 	s.exits(cli.OK, "3 queued", s.each("--rerun-unknown")...)
 	declare := func(node string, want cli.Code, text string) {
