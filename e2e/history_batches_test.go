@@ -66,10 +66,11 @@ func (h *history) queue(j *historyJob, path string, tries int, headers ...string
 	return len(j.runIDs) > 0
 }
 
-// queueAt sends one start of j, and reports whether it was accepted.
+// queueAt sends one start of j, and reports whether it was accepted. Only tasks may be repeated.
 func (h *history) queueAt(j *historyJob, gateway historyAPI, path string, headers ...string) bool {
+	headers = slices.Concat(headers, []string{"X-Tandem-Queue", "true", "X-Tandem-At-Most-Once", "true", "X-Tandem-Label", j.id})
 	reply := h.attempt(j, gateway, func() historyReply {
-		return h.ask(requestTimeout, gateway, http.MethodPost, path, j.body(), append(headers, "X-Tandem-Queue", "true", "X-Tandem-Label", j.id)...)
+		return h.ask(requestTimeout, gateway, http.MethodPost, path, j.body(), headers...)
 	})
 	return reply.status == http.StatusAccepted
 }

@@ -316,6 +316,9 @@ func (h *history) stream(j *historyJob, gateway historyAPI) {
 func (h *history) detach(j *historyJob, gateway historyAPI) {
 	j.hasSharedKey = true
 	headers := []string{"Prefer", "respond-async", "X-Tandem-Queue", fmt.Sprint(j.kind == "queued"), "X-Tandem-Label", j.id}
+	if j.kind == "queued" { // Only tasks may be repeated.
+		headers = append(headers, "X-Tandem-At-Most-Once", "true")
+	}
 	reply := h.startWithKey(j, gateway, true, jobPath, headers...)
 	var r historyRun
 	if reply.status != http.StatusAccepted || json.Unmarshal(reply.body, &r) != nil {
