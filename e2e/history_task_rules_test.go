@@ -77,14 +77,26 @@ func (r *taskRun) isAbandoned() bool {
 	return r.Reason == abandonedReason && r.notes.count("answer202") == 0
 }
 
+// countedAttempts leaves out the earlier attempts that a drain has canceled, because those use up no retry.
+func (r *taskRun) countedAttempts() int {
+	n := r.Attempt
+	for _, a := range r.Attempts {
+		if a.State == "canceled" {
+			n--
+		}
+	}
+	return n
+}
+
 // verifyEnd checks that a run has succeeded, whatever has happened to its machines, unless it had a reason not to.
 func (c *taskCase) verifyEnd(r *taskRun) []string {
 	hasSucceeded := slices.ContainsFunc(r.recorded, func(a taskAttempt) bool { return a.number > c.failures && a.logbook.count("end") > 0 })
-	mayFail := c.isStopped || c.retries < taskRetries && r.Attempt > c.retries || (c.isUnwanted() || r.isAbandoned()) && r.State == "canceled"
+	isOutOfRetries := c.retries < taskRetries && r.countedAttempts() > c.retries && r.State != "canceled"
+	mayFail := c.isStopped || isOutOfRetries || (c.isUnwanted() || r.isAbandoned()) && r.State == "canceled"
 	return trueKeys(map[string]bool{
 		"it is ok, but has not succeeded":  r.State == "ok" && !hasSucceeded,
 		"it was not retried until success": r.State != "ok" && isFinalState(r.State) && !mayFail,
-		"it has too many attempts":         r.Attempt > c.retries+1,
+		"it has too many attempts":         r.countedAttempts() > c.retries+1,
 	})
 }
 
@@ -111,7 +123,8 @@ func (c *taskCase) verifyRelatives(r *taskRun) []string {
 		return trueKeys(map[string]bool{"a tick fired twice": hasOther(func(other *taskRun) bool { return other.Tick.Equal(r.Tick) })})
 	case "unique":
 		return trueKeys(map[string]bool{"two unique runs were open at once": hasOther(func(other *taskRun) bool {
-			return other.worksAfter(c.knownAt(r)) && r.worksAfter(c.knownAt(other))
+			wereOpen := other.worksAfter(c.knownAt(r)) && r.worksAfter(c.knownAt(other))
+			return wereOpen && !c.hasWaitedBehind(r, other) && !c.hasWaitedBehind(other, r)
 		})})
 	}
 	parent := r.Label[:strings.LastIndex(strings.TrimSuffix(r.Label, "."), ".")+1]
@@ -119,6 +132,16 @@ func (c *taskCase) verifyRelatives(r *taskRun) []string {
 		"one start has two runs": hasOther(func(other *taskRun) bool { return other.Label == r.Label }),
 		"its parent is wrong":    r.Label != c.label && !hasOther(func(other *taskRun) bool { return other.Label == parent && other.ID == r.Parent }),
 	})
+}
+
+// hasWaitedBehind reports whether the unique run r has begun after all work of holder, whose node may have been silent when
+// r was accepted. A node may stay silent for a while after its fault.
+func (c *taskCase) hasWaitedBehind(r, holder *taskRun) bool {
+	from, to := c.knownAt(holder).Add(-2*historyLease), c.knownAt(r)
+	mayBeSilent := slices.ContainsFunc(append(slices.Clip(holder.Attempts), holder.historyRun), func(a historyRun) bool {
+		return r.seen.faults.mayCutOff(a.host(), from, to)
+	})
+	return mayBeSilent && !slices.ContainsFunc(r.starts(), holder.worksAfter)
 }
 
 // knownAt returns the earliest time at which r is known to have existed.
@@ -202,6 +225,13 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		c.runs = append(c.runs, r)
 		return r
 	}
+	addDuringCut := func(host string, start int64) func(*taskCase, *taskRun) {
+		return func(c *taskCase, _ *taskRun) {
+			next := add(c, "b", "a.", start)
+			next.seen.faults = faultLog{{kind: "isolate", host: host, from: at(11), to: at(13)}}
+			see(next, 12, "queued")
+		}
+	}
 	addLateChild := func(record string, accepted int64) func(*taskCase, *taskRun) {
 		return func(c *taskCase, _ *taskRun) {
 			c.target.runs[0].recorded[0].logbook[record] = []time.Time{at(2)}
@@ -232,6 +262,12 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		}},
 		{"", "", func(c *taskCase, r *taskRun) { r.State, c.retries = "lost", 1 }},
 		{"", "it has too many attempts", func(c *taskCase, _ *taskRun) { c.retries = 0 }},
+		{"", "", func(c *taskCase, r *taskRun) { c.retries, r.Attempts[0].State = 0, "canceled" }},
+		{"", "it was not retried until success", func(c *taskCase, r *taskRun) { r.State, c.retries = "canceled", 1 }},
+		{"", "it was not retried until success", func(c *taskCase, r *taskRun) {
+			r.State, c.retries = "lost", 1
+			r.Attempts[0].State = "canceled"
+		}},
 		{"", "", func(c *taskCase, _ *taskRun) { c.canceledAt = at(15) }},
 		{"", "it ran after its cancel was acknowledged", func(c *taskCase, _ *taskRun) { c.canceledAt = at(12) }},
 		{"", "it was open after its cancel was acknowledged", func(c *taskCase, r *taskRun) { c.canceledAt = at(15); see(r, 16, "queued") }},
@@ -242,6 +278,9 @@ func TestTaskEvidence_showsEachViolation(t *testing.T) {
 		{"schedule", "a tick fired twice", func(c *taskCase, _ *taskRun) { add(c, "b", "a.", 21) }},
 		{"unique", "", func(c *taskCase, _ *taskRun) { add(c, "b", "a.", 21) }},
 		{"unique", "two unique runs were open at once", func(c *taskCase, _ *taskRun) { see(add(c, "b", "a.", 21), 12, "queued") }},
+		{"unique", "", addDuringCut("w1", 21)},
+		{"unique", "two unique runs were open at once", addDuringCut("w3", 21)},
+		{"unique", "two unique runs were open at once", addDuringCut("w1", 12)},
 		{"unique", "a unique start got a run that was over", func(c *taskCase, _ *taskRun) { c.accepted = []acceptedTask{{"a", at(20), at(20)}} }},
 		{"", "it began before its target ended", func(c *taskCase, _ *taskRun) { c.target.runs[0].recorded[1].logbook["end"][0] = at(12) }},
 		{"", "", addLateChild("waking work", 20)},

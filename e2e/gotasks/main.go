@@ -115,7 +115,7 @@ func (m *machine) run(ctx context.Context, t task) (string, error) {
 }
 
 func (m *machine) queueChild(ctx context.Context, parent task, name string, failures int) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // A canceled handler is abandoned after 3 seconds.
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // A canceled handler is overdue after 3 seconds.
 	defer cancel()
 	job := worker.JobOf(ctx)
 	child := task{Label: fmt.Sprint(parent.Label, job.Attempt, name, "."), Lines: 5, Failures: failures, Depth: parent.Depth - 1}
