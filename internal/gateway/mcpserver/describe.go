@@ -15,7 +15,7 @@ import (
 func describeRun(run journal.Run) string {
 	line := fmt.Sprintf("Run %v: %s", run.ID, actorname.InText(run.Verdict()))
 	if run.Attempt > 1 {
-		line += fmt.Sprintf("; attempt %d of %d", run.Attempt, run.Retries+1)
+		line += "; " + queue.AttemptText(&run)
 	}
 	if run.State == journal.RunQueued && run.NotBefore.After(time.Now()) {
 		line += "; due at " + run.NotBefore.UTC().Format(time.RFC3339)

@@ -1,6 +1,10 @@
 package queue
 
-import "github.com/tandem-actors/tandem/journal"
+import (
+	"fmt"
+
+	"github.com/tandem-actors/tandem/journal"
+)
 
 // MaxAttempts keeps the numbers of a run's frames within those that JavaScript holds exactly, even if all retries follow.
 // Limit (runs): Attempts after which a run can no longer snooze, or be requeued by a drain: {}. A further snooze fails
@@ -17,6 +21,15 @@ func StateName(a *journal.Attempt) string {
 		return "snoozed"
 	}
 	return a.State
+}
+
+// AttemptText says for people at which attempt r is. It names a total only while a retry is left, because drains and losses
+// may add attempts to a run without one.
+func AttemptText(r *journal.Run) string {
+	if r.Attempt > r.Retries {
+		return fmt.Sprintf("attempt %d", r.Attempt)
+	}
+	return fmt.Sprintf("attempt %d of %d", r.Attempt, r.Retries+1)
 }
 
 // SnoozeFailure is the reason with which a node reports a snooze. The record has the state error, so it is also the

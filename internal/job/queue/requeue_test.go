@@ -15,3 +15,12 @@ func TestStateName_showsNoSnoozeAsASuccess(t *testing.T) {
 		}
 	}
 }
+
+func TestAttemptText_namesNoTotalThatADrainMayExceed(t *testing.T) {
+	t.Parallel()
+	for retries, want := range map[int]string{1: "attempt 2", 2: "attempt 2 of 3"} {
+		if got := queue.AttemptText(&journal.Run{Attempt: 2, Retries: retries}); got != want {
+			t.Errorf("with %d retries: got %q, want %q", retries, got, want)
+		}
+	}
+}

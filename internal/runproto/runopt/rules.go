@@ -56,7 +56,7 @@ type Rules struct {
 // Resolve returns the rules for a run of that kind. What the run says overrides what its function declares, and each
 // overrides its own preset.
 func Resolve(kind Kind, run *Options, function Policy) Rules {
-	own, function := run.Policy().withPreset(), function.withPreset()
+	own, function := run.Policy().inForce(), function.inForce()
 	r := Rules{
 		RetryOn:       cmp.Or(own.RetryOn, function.RetryOn, defaultRetryOn),
 		RetryDelay:    cmp.Or(own.RetryDelay, function.RetryDelay, time.Second),
@@ -95,6 +95,12 @@ func Resolve(kind Kind, run *Options, function Policy) Rules {
 		r.DeployWait = cmp.Or(r.DeployWait, DefaultDeployWait)
 	}
 	return r
+}
+
+// inForce returns what p means. Zero retries mean "at most once", also beside the preset.
+func (p Policy) inForce() Policy {
+	p.AtLeastOnce = p.AtLeastOnce && !p.NoRetries
+	return p.withPreset()
 }
 
 // withPreset gives the values of the preset to what p leaves unset, if p has the preset.

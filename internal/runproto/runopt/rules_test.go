@@ -63,6 +63,8 @@ func TestResolve_repeatsInterruptedWorkUnlessItSaysOtherwise(t *testing.T) {
 		{runopt.Work, "", "at-least-once=false", never},
 		{runopt.Work, "retries=0", "retries=3 requeue-on-drain=true", never},
 		{runopt.Work, "at-most-once=true", "at-least-once=true", never},
+		{runopt.Work, "retries=0 at-least-once=true", "", never},
+		{runopt.Work, "", "retries=0 at-least-once=true", never},
 		{runopt.Work, "at-least-once=true", "", preset},
 		{runopt.Work, "", "at-least-once=true", preset},
 		{runopt.Work, "at-least-once=true", "at-most-once=true deploy-wait=5s", preset},
