@@ -37,7 +37,7 @@ export const progress = ({ progress: p }) => p && [number(p.done), p.total && ` 
 
 // attempt says which attempt a run with retries has reached. An earlier attempt is ok if it has snoozed.
 export const attempt = ({ attempt: n = 1, retries = 0, attempts }) => (retries > 0 || n > 1)
-  && (attempts?.at(-1)?.state === 'ok' ? `${n} after a snooze` : `${n} of ${Math.max(n, retries + 1)}`);
+  && (attempts?.at(-1)?.state === 'ok' ? `${n} after a snooze` : `${n}${n > retries ? '' : ` of ${retries + 1}`}`);
 
 // remark returns the text after the state of a run.
 function remark(run) {
