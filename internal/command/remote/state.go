@@ -29,7 +29,7 @@ func Details(run *journal.Run, now time.Time) string {
 	if earlier := run.Earlier(); len(earlier) > 0 && earlier[len(earlier)-1].State == queue.Snoozed {
 		parts = append(parts, fmt.Sprintf("attempt %d after a snooze", run.Attempt))
 	} else if run.Attempt > 1 {
-		parts = append(parts, queue.AttemptText(&run))
+		parts = append(parts, queue.AttemptText(run))
 	}
 	if run.State == journal.RunQueued && run.NotBefore.After(now) {
 		parts = append(parts, "due in "+max(time.Second, run.NotBefore.Sub(now).Round(time.Second)).String())
