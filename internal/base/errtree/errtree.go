@@ -43,7 +43,7 @@ func Walk(err error, isLeaf func(error) bool) iter.Seq2[error, int] {
 			if isLeaf != nil && isLeaf(next) {
 				next = nil
 			} else {
-				next, several = unwrap(next)
+				several, next = unwrap(next)
 			}
 			depth++
 			if len(several) > 0 {
@@ -54,12 +54,12 @@ func Walk(err error, isLeaf func(error) bool) iter.Seq2[error, int] {
 }
 
 // unwrap returns what err wraps directly, in one of its two results.
-func unwrap(err error) (one error, several []error) { //nolint:staticcheck // Neither result is a failure.
+func unwrap(err error) (several []error, one error) {
 	switch e := err.(type) { //nolint:errorlint // Walks the tree itself.
 	case interface{ Unwrap() error }:
-		return e.Unwrap(), nil
-	case interface{ Unwrap() []error }:
 		return nil, e.Unwrap()
+	case interface{ Unwrap() []error }:
+		return e.Unwrap(), nil
 	}
 	return nil, nil
 }
@@ -114,6 +114,6 @@ type hint interface {
 
 // hasOwnText reports whether the text of err may be more than the lines of what it wraps.
 func hasOwnText(err error) bool {
-	_, isHint := err.(hint) //nolint:errorlint // Must not unwrap.
+	_, isHint := err.(hint)
 	return !isHint && reflect.TypeOf(err) != plainJoin
 }

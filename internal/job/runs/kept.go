@@ -96,8 +96,8 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	if errors.As(silentErr, new(*SilentError)) {
 		return stopped, silentErr
 	}
-	if err = cmp.Or(err, silentErr); err != nil {
-		return stopped, err
+	if err != nil || silentErr != nil {
+		return stopped, cmp.Or(err, silentErr)
 	}
 	return stopped, c.cancelOverdue(ctx, owner, reason, stopped)
 }

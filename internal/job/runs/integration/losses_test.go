@@ -46,7 +46,7 @@ func TestLosses_nameWhatAStopHasCost(t *testing.T) {
 				switch err := m.Losses().Err(tt.hasNotes); {
 				case (err == nil) != (tt.want == ""):
 					f.Errorf("the stop has the error %v, want %q", err, tt.want)
-				case err != nil && !(strings.Contains(err.Error(), tt.want) && strings.Contains(err.Error(), run.ID.String())):
+				case err != nil && (!strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), run.ID.String())):
 					f.Errorf("the error %q lacks %q or the run %v", err, tt.want, run.ID)
 				}
 			})

@@ -148,7 +148,7 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 		"result before a drain":     {facts{answer: answer{Facts: done, err: byNode, sent: byNode, lateResult: []byte("1")}, stop: byNode, isNodeStop: true}, "ok"},
 		"handler outlasts its node": {facts{answer: answer{err: errAbandoned}, stop: byNode, isNodeStop: true, isLocalHandler: true}, "lost, again in 20s"},
 
-		"neighbour ends its worker":     {facts{answer: sent(own, attempt.Facts{IsInterrupted: true}), repeatsLoss: true}, "lost"},
+		"neighbor ends its worker":      {facts{answer: sent(own, attempt.Facts{IsInterrupted: true}), repeatsLoss: true}, "lost"},
 		"handler outlasts its manager":  {facts{answer: abandoned(attempt.Facts{}), stop: byNode, isNodeStop: true, isLeasedHandler: true, run: journal.Run{LostAfter: time.Minute}}, "lost, again in 1m10s"},
 		"overdue timeout, then a drain": {facts{answer: abandoned(attempt.Facts{Stop: expiry}), stop: timeout, isLocalHandler: true}, "lost, final, again in 20s"},
 		"the same with a retry":         {facts{answer: abandoned(attempt.Facts{Stop: expiry}), stop: timeout, isLocalHandler: true, retriesTimeout: true}, "lost, again in 20s"},
