@@ -42,9 +42,10 @@ def kill(session):
 
 
 def test_queue_without_options_stores_the_run(local):
-    run = Session.of("stored").add.queue(b"a")
-    assert not run.instance  # Only a run that starts at once has one by now.
-    assert run.result() == [b"a"]
+    session = Session.of("stored")
+    session.add.remote(b"gone")
+    kill(session)
+    assert session.add.queue(b"a").result() == [b"a"]  # A run that started at once would raise StateGone.
 
 
 def test_a_queued_run_starts_its_key(local):
@@ -110,7 +111,7 @@ def test_a_handle_learns_once_that_the_state_is_gone(local):
     list(streams.each.stream())
     runs.who.start().result()
     kill(calls)
-    for use in lambda: calls.add.remote(b"a"), lambda: list(streams.each.stream()), lambda: runs.add.queue(b"a"):
+    for use in lambda: calls.add.remote(b"a"), lambda: list(streams.each.stream()), lambda: runs.add.start(b"a"):
         with pytest.raises(tandem.StateGone, match=r"Session.of\('lost'\) has a new process") as caught:
             use()
         assert not caught.value.begun

@@ -124,7 +124,7 @@ def test_an_entity_runs_at_most_once_if_it_or_its_app_says_so(of_app, of_entity,
     expire = Cart.of("7").expire
     assert options_of(expire.options(delay=5)) == {"delay": 5, **sent}
     assert schedule_options_of(expire) == sent
-    assert options_of(expire) == {}  # It starts at once, in the instance that the handle expects.
+    assert options_of(expire) == sent
 
 
 @pytest.mark.parametrize("word", ["at_least_once", "at_most_once"])
