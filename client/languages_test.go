@@ -47,6 +47,9 @@ func TestGateway_marksTheRejectionOfAGoActor(t *testing.T) {
 	send := func(method, path, body string, queue []string, answer any) {
 		req := must(http.NewRequestWithContext(t.Context(), method, w.URL()+"/gateway"+path, strings.NewReader(body)))(t)
 		req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "X-Tandem-Queue": queue}
+		if queue != nil {
+			req.Header.Set("X-Tandem-Deploy-Wait", "0s")
+		}
 		resp, err := agent.Do(req)
 		wantIs(t, err, nil)
 		for frames := json.NewDecoder(resp.Body); frames.More(); {

@@ -78,7 +78,7 @@ func TestRun_isNotQueuedWithoutServers(t *testing.T) {
 
 func TestRun_isLostWithItsNode(t *testing.T) {
 	withDozer(t, func(t *testing.T, d dozer) {
-		run := d.queue(time.Hour, cluster.RunOptions{LostAfter: 10 * time.Second})
+		run := d.queue(time.Hour, cluster.RunOptions{LostAfter: 10 * time.Second, AtMostOnce: true})
 		time.Sleep(time.Second)
 		d.Kill(d.back)
 		for range 10 {
