@@ -103,9 +103,9 @@ func send[Arg, Ret any](ctx context.Context, p *cluster.Portal, o order, f clust
 		got, err := f.Call(ctx, p, arg)
 		return show(got), err
 	case "schedule":
-		return "", f.Schedule(ctx, p, o.Name, arg, cluster.Schedule{Cron: "0 0 29 2 *"})
+		return "", f.Schedule(ctx, p, o.Name, arg, cluster.Schedule{Cron: "0 0 29 2 *", Options: cluster.RunOptions{DeployWait: -1}})
 	case "queue":
-		run, err = f.Queue(ctx, p, arg, cluster.RunOptions{After: strings.Fields(o.After)})
+		run, err = f.Queue(ctx, p, arg, cluster.RunOptions{After: strings.Fields(o.After), DeployWait: -1}) // A rejected value must fail at once.
 	case "tick":
 		run, err = f.RunSchedule(ctx, p, o.Name)
 	case "wait":

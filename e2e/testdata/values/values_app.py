@@ -81,9 +81,9 @@ def by_function(verb: str, endpoint: str, args: list[Any], order: dict[str, str]
     if verb == "call":
         return function.remote(*args)
     if verb == "schedule":
-        return function.schedule(order["name"], "0 0 29 2 *", *args).name
+        return function.options(deploy_wait=0).schedule(order["name"], "0 0 29 2 *", *args).name
     if verb == "queue":
-        return (function.options(after=order["after"]) if order["after"] else function).queue(*args).id
+        return function.options(after=order["after"] or None, deploy_wait=0).queue(*args).id
     return function.attach(order["id"]).result()
 
 
@@ -93,9 +93,9 @@ def by_client(verb: str, endpoint: str, args: list[Any], order: dict[str, str]) 
     if verb == "call":
         return client.call(target, arg)
     if verb == "schedule":
-        return client.add_schedule(order["name"], target, arg, cron="0 0 29 2 *").name
+        return client.add_schedule(order["name"], target, arg, cron="0 0 29 2 *", deploy_wait=0).name
     if verb == "queue":
-        return client.start(target, arg, queue=True, **({"after": order["after"]} if order["after"] else {})).id
+        return client.start(target, arg, queue=True, after=order["after"] or None, deploy_wait=0).id
     run = client.wait(order["id"])
     if run.state != "ok":
         raise RuntimeError(f"{run.state}: {run.reason}")
