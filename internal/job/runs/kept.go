@@ -90,14 +90,13 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 		request := identity.ActorID{Name: owner, UUID: id}
 		stopped = append(stopped, journal.Target{Actor: request, Opener: request})
 	}
-	err = cmp.Or(err, queueErr)
 	silentErr := c.cancelSilent(ctx, owner, reason)
 	// This error takes precedence, because it tells the caller whether the cancel will still reach the silent nodes.
 	if errors.As(silentErr, new(*SilentError)) {
 		return stopped, silentErr
 	}
-	if err != nil || silentErr != nil {
-		return stopped, cmp.Or(err, silentErr)
+	if err != nil || queueErr != nil || silentErr != nil {
+		return stopped, cmp.Or(err, queueErr, silentErr)
 	}
 	return stopped, c.cancelOverdue(ctx, owner, reason, stopped)
 }
