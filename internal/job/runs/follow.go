@@ -120,7 +120,8 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 	r := f.reader
 	// Intercept the state that the node reports, to keep f.run up to date.
 	r.Attached = f.attached
-	last, err := f.attachAt(ctx, f.run.Node, f.run, Attachment{View: f.view, IsRun: queue.MayBeLogID(f.run.ID)}, r)
+	request := Attachment{View: f.view, IsRun: queue.MayBeLogID(f.run.ID), IsOver: f.run.IsOver()}
+	last, err := f.attachAt(ctx, f.run.Node, f.run, request, r)
 	switch {
 	case err == nil && last.Moved:
 		f.moveTo(ctx, last.End.Run)

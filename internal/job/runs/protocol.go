@@ -110,6 +110,8 @@ type Attachment struct {
 	Paced bool `cbor:",omitempty"`
 	// IsRun says that ID names a run, although it looks like the id of a log; see [queue.MayBeLogID].
 	IsRun bool `cbor:",omitempty"`
+	// IsOver says that the reader has seen the stored end, which the node may not know to be final yet.
+	IsOver bool `cbor:",omitempty"`
 }
 
 // An Update is a message to a reader. It has frames, progress, an announcement, or the End as the last message.

@@ -30,6 +30,13 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	}
 	// If r is about to get a worker, wait briefly, so that the reader sees it running.
 	r.awaitBegin(ctx)
+	// The dispatcher may tell a client of an end before it tells this node. That client must not see the run open again.
+	// After an error, it reads the history.
+	if a.IsOver && m.isUndecided(r) {
+		if err := r.awaitDecision(ctx); err != nil {
+			return none, err
+		}
+	}
 	var broken error // Why the stream from the reader has ended.
 	// Readers are counted, because a run may be canceled after some time without one. The error shows whether the link
 	// to the reader's gateway broke, in which case the reader gets extra time to come back.

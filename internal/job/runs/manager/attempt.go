@@ -19,7 +19,7 @@ import (
 // A manager has one attempt of a run at a time. If the run has a retry left, only the dispatcher gets the end of that
 // attempt. All others see the run as open until the dispatcher has decided whether the end is final (R15).
 
-// decisionTimeout is how long a cancel waits for that decision, after the work has ended.
+// decisionTimeout is how long a cancel or a reader waits for that decision, after the work has ended.
 const decisionTimeout = 10 * time.Second
 
 // policyOf returns the retries and the timeout that an endpoint declares in a local pool. If local is nil, the actor is
@@ -90,6 +90,13 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 
 // mayRetry reports whether only the dispatcher can tell if the end of r is final.
 func (r *run) mayRetry() bool { return r.decided != nil }
+
+// isUndecided reports whether the attempt of r has ended, and the dispatcher has yet to say whether another follows.
+func (m *Manager) isUndecided(r *run) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return r.undecidedEnd != nil
+}
 
 // cancelForGood cancels r and forbids a retry, unlike a timeout or the stop of the node. If the attempt just ended and
 // the dispatcher has yet to decide about a retry, that end is marked as final. m.mu is held.

@@ -48,6 +48,22 @@ func TestAttempt_R15EndsOnlyWhenTheDispatcherSaysSo(t *testing.T) {
 	})
 }
 
+func TestAttempt_R15IsNotOpenAgainForAReaderThatHasSeenItsEnd(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("5")})
+		d.change(func() { d.isAway = true })
+		time.Sleep(10 * time.Second)
+		w.is(d.run, "running")
+		seen := d.run
+		seen.State, seen.Kept = journal.RunOK, true
+		time.AfterFunc(time.Second, func() { d.change(func() { d.isAway = false }) })
+		if end, err := w.Attacher().Await(w.Context(), seen, 0); err != nil || end.Run.State != journal.RunOK || end.Result == nil {
+			w.Errorf("got %s with the result %q, %v; want the end", end.Run.State, end.Result, err)
+		}
+	})
+}
+
 func TestAttempt_R15EndsOnlyWhenItsWorkIsGone(t *testing.T) {
 	t.Parallel()
 	s := new(shim)
