@@ -36,7 +36,7 @@
 //	    attempt has ended, who has canceled it, and whether a retry may follow.
 //	R20 A result that is too large for its record is stored before the run ends, unless the run
 //	    is private. So are the large arguments of an unqueued run that fails. While the servers
-//	    are away, they stay in memory, and at the stop the notes get them.
+//	    are away, they stay in memory, and the notes get them before the end.
 //	R21 A run whose Go handler ignores a stop stays open until the handler returns, or its
 //	    node is gone. The run and its cancels say so after the grace period. If it is
 //	    lost then, its first stop still decides whether it is repeated.

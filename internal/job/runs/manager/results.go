@@ -31,7 +31,8 @@ const (
 func (r *run) isLarge(result []byte) bool { return len(result) > journal.MaxRecordResult && !r.private }
 
 // storeLarge tries to store the large content of r, whose work has given the answer a. It does so before the end, so that
-// whoever sees the end can do without this node. While the servers are away, the content is stored later.
+// whoever sees the end can do without this node. While the servers are away, the notes get the content before they get the
+// end, and it is stored later.
 func (m *Manager) storeLarge(r *run, a *answer) {
 	hasFailed := a.err != nil || a.end.Exit != nil && a.end.Exit.Status != 0
 	m.mu.Lock()
@@ -43,8 +44,8 @@ func (m *Manager) storeLarge(r *run, a *answer) {
 	}
 	content := r.large
 	m.mu.Unlock()
-	if isOpen && content != nil {
-		_ = m.upload(m.stopped, r, content) // The content stays held.
+	if isOpen && content != nil && m.upload(m.stopped, r, content) != nil {
+		m.noteResults(m.stopped) // After a failure, the content stays held, and the stop tries again.
 	}
 }
 
@@ -135,7 +136,9 @@ func (m *Manager) uploadAll(ctx context.Context) error {
 // storeLater stores the contents for which the servers were away, until ctx is done.
 func (m *Manager) storeLater(ctx context.Context) {
 	for awaitSignal(ctx, m.newResults) {
-		if m.uploadAll(ctx) != nil && sleep.For(ctx, storePause) == nil {
+		if m.uploadAll(ctx) == nil {
+			m.noteResults(ctx) // The notes let go of what is stored.
+		} else if sleep.For(ctx, storePause) == nil {
 			chans.Signal(m.newResults)
 		}
 	}
@@ -143,9 +146,16 @@ func (m *Manager) storeLater(ctx context.Context) {
 
 // noteResults writes the contents that the history lacks to the notes, and reports whether the disk has them.
 func (m *Manager) noteResults(ctx context.Context) bool {
-	_, contents := m.unstoredContents()
 	ctx, stop := context.WithTimeout(ctx, diskTimeout)
 	defer stop()
+	m.noting.Lock()
+	defer m.noting.Unlock()
+	m.mu.Lock()
+	contents := make([]*queue.Content, len(m.unstored))
+	for i, r := range m.unstored {
+		contents[i] = r.large
+	}
+	m.mu.Unlock()
 	return m.outbox.notes.LeaveResults(ctx, contents)
 }
 

@@ -104,6 +104,16 @@ func TestResults_R20_waitForTheServersAndKeepOutFurtherRuns(t *testing.T) {
 	})
 }
 
+func TestResults_R20_outlastACrashWithoutServers(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		w.endWhileAway()
+		if left := onDisk(); len(left.Results) != 1 || len(left.Results[0].Data) <= journal.MaxRecordResult {
+			w.Errorf("the notes have %d ends and %d results, want the large result", len(left.Ends), len(left.Results))
+		}
+	})
+}
+
 func TestResults_R20_areNotedOrNamedAtAStopWithoutServers(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
