@@ -308,11 +308,14 @@ func (c *Client) HasMetVoter() bool {
 // terms are no longer valid, and their functions lost are not called.
 func (c *Client) Close(ctx context.Context) {
 	c.do(func(now time.Duration) { // A voter may have granted a claim that is under way, so that needs a release, too.
-		c.closing = true
 		for t := range c.holder.taking {
 			c.holder.remove(t, "")
 			c.holder.changes = append(c.holder.changes, t)
 		}
+		if !c.closing { // After the first call, no timer would end the wait.
+			c.holder.retrySilent()
+		}
+		c.closing = true
 		c.holder.tick(now)
 	})
 	for owes := true; owes; {

@@ -41,3 +41,33 @@ func TestClose_givesBackAClaimThatIsUnderWay(t *testing.T) {
 		}
 	})
 }
+
+func TestClose_tellsASilentVoterThatIsBack(t *testing.T) {
+	for _, back := range []time.Duration{0, 500 * time.Millisecond} {
+		inWorld(t, 0, func(w *world, _ []*lease.Server) {
+			w.voters = 3
+			w.voter(0, true)
+			w.voter(1, true)
+			from, to := w.fabric.Attach(), w.fabric.Attach()
+			defer func() { _, _ = from.Close(), to.Close() }()
+			silent, err := lease.Serve(lease.ServerConfig{Bus: to, Realm: "r", Name: "2", Fresh: true, Voters: 3})
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			defer silent.Close()
+			c := lease.NewClient(lease.ClientConfig{Bus: from, Realm: "r", Node: identity.NodeID{Name: "a", UUID: identity.New()}})
+			held := w.take(c, "x")
+			synctest.Wait()
+			w.fabric.Cut(from, to)
+			pass(2500 * time.Millisecond) // A request has timed out, and the next is not due.
+			held.Release("a test")
+			time.AfterFunc(back, func() { w.fabric.Heal(from, to) })
+			synctest.Wait()
+			c.Close(w.t.Context())
+			pass(time.Second)
+			if list, _ := silent.Leases("x", 0); len(list) != 1 || list[0].Fence != 0 {
+				w.t.Errorf("the voter that is back after %v has %+v, want a free name", back, list)
+			}
+		})
+	}
+}

@@ -316,6 +316,16 @@ func (h *holder) next() time.Duration {
 	return next
 }
 
+// retrySilent gives each silent voter one more round to confirm its drops. It may be back, and would keep the names until
+// the lease expires. That blocks them if another voter restarts meanwhile, as the one in a node's own process does.
+func (h *holder) retrySilent() {
+	for _, p := range h.peers {
+		if p.isSilent && len(p.drops) > 0 {
+			p.isSilent, p.seq = false, 0
+		}
+	}
+}
+
 // owesDrops reports whether a voter that answers has yet to confirm a release.
 func (h *holder) owesDrops() bool {
 	return slices.ContainsFunc(h.peers, func(p *peer) bool { return len(p.drops) > 0 && !p.isSilent })
