@@ -61,7 +61,7 @@ func (c Client) Retry(ctx context.Context, q Query, me string, r batches.Retry) 
 		// as far as a report does.
 		skipsDrained := unwanted >= maxRead
 		if skipsDrained {
-			result.Doubt = "there are too many canceled runs to find all that a drain has ended; narrow the search by owner or time"
+			result.Doubt = "there are too many canceled runs to find all that a drain has ended; narrow the search by owner"
 		}
 		a, err := c.ask(ctx, question{Query: q, OpenBefore: &cursor, SkipsDrained: skipsDrained})
 		if err != nil {
