@@ -43,8 +43,8 @@ func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsInQueue(&run); {
 		excerpt, err := PeekLog.Call(ctx, a.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
-		// Attach instead if the answer is empty, or is about another run or attempt.
-		if err != nil || !excerpt.isOf(&run) {
+		// Attach instead if the answer is empty, is about another run or attempt, or is older than the end in run.
+		if err != nil || !excerpt.isOf(&run) || run.IsOver() && !excerpt.Run.IsOver() {
 			break
 		}
 		for _, next := range excerpt.Updates {

@@ -97,7 +97,7 @@ func (a Attacher) withResult(ctx context.Context, end End) (End, error) {
 	// Only the record tells how much memory the reader must reserve. If that means waiting, makeRoom drops the record
 	// and fetches it again afterwards. Nothing needs to be done before that wait.
 	err := a.makeRoom(ctx, end.Run.ID, &record, func() error { return nil })
-	if record.Result != nil {
+	if _, hasEnd := recordedRun(end.Run, record); record.Result != nil || hasEnd && !record.NoResult {
 		end.Result = record.Result
 		end.NoResult = false
 		// Kept tells the client that the result is still available.

@@ -77,11 +77,13 @@ func (a Attacher) replay(ctx context.Context, id identity.UUID, run journal.Run,
 	}
 	end := RecordedEnd(run, &record)
 	end.Result = record.Result
-	mayHaveResult := run.State == journal.RunOK && run.Exit == nil // A program has only its exit status.
 	// NoResult says that a result existed and is gone. Without the node's report of the end, that is assumed.
-	end.NoResult = record.NoResult || !hasEnd && mayHaveResult
+	end.NoResult = record.NoResult || !hasEnd && mayHaveResult(&run)
 	return end, nil
 }
+
+// mayHaveResult reports whether run has succeeded, and is no program, which has only its exit status.
+func mayHaveResult(run *journal.Run) bool { return run.State == journal.RunOK && run.Exit == nil }
 
 // within returns the output of record, and where v begins in it. isCut says that the reader misses the start of the
 // first frame.
@@ -206,6 +208,7 @@ func (a Attacher) readLog(ctx context.Context, node identity.NodeID, run journal
 	}
 	if last.End.Run.By == "" || !last.End.Run.IsOver() {
 		last.End.Run = run
+		last.End.NoResult = last.End.Result == nil && mayHaveResult(&run)
 	}
 	// If the log lacks the result, fetch it from the history.
 	return a.withResult(ctx, *last.End)

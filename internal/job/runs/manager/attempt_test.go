@@ -64,6 +64,22 @@ func TestAttempt_R15IsNotOpenAgainForAReaderThatHasSeenItsEnd(t *testing.T) {
 	})
 }
 
+func TestAttempt_R15HasNoEmptyResultWhileItsNodeLacksTheDecision(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.offerAttempt(job.Spec{Endpoint: "count", Arg: []byte("5")})
+		d.change(func() { d.isAway = true })
+		time.Sleep(10 * time.Second)
+		seen := d.run
+		seen.State, seen.Kept = journal.RunOK, true
+		end, err := w.Attacher().Await(w.Context(), seen, 0)
+		if err != nil || end.Run.State != journal.RunOK || end.Result == nil && !end.NoResult {
+			w.Errorf("got %s with the result %q, %v; want the result, or that it is missing", end.Run.State, end.Result, err)
+		}
+		d.change(func() { d.isAway = false })
+	})
+}
+
 func TestAttempt_R15EndsOnlyWhenItsWorkIsGone(t *testing.T) {
 	t.Parallel()
 	s := new(shim)
@@ -245,6 +261,28 @@ func TestSend_R16waitsForTheDecisionAboutARetry(t *testing.T) {
 		w.must(err)
 		if took := time.Since(sent); isTaken || took < outage {
 			w.Errorf("the answer is %t after %v, want false after the outage", isTaken, took)
+		}
+	})
+}
+
+func TestSend_R16forbidsNoRepeatWithInputThatComesTooLate(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		stopped := make(chan struct{})
+		w.actor, _ = w.far.Spawn(w.Context(), "slow", task("tidy", func(ctx context.Context, _ *counter, _ int) (int, error) {
+			<-ctx.Done()
+			close(stopped)
+			time.Sleep(2 * time.Second)
+			return 0, context.Cause(ctx)
+		}))
+		d := w.offerAttempt(job.Spec{Endpoint: "tidy", Arg: []byte("0"), Options: runopt.Options{Timeout: 3 * time.Second, RetryOn: runopt.OnAny}})
+		<-stopped
+		time.Sleep(time.Second)
+		isTaken, err := runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte("1")}})
+		w.must(err)
+		isNoted := slices.ContainsFunc(requestsOf[*queue.Exchange](d), func(x *queue.Exchange) bool { return x.Input != nil })
+		if isTaken || isNoted {
+			w.Errorf("the input is taken: %t, and the queue has heard of it: %t", isTaken, isNoted)
 		}
 	})
 }

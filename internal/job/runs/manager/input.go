@@ -118,6 +118,15 @@ func (m *Manager) announceInput(ctx context.Context, r *run, in job.Input) (mayT
 		return false, nil
 	default:
 	}
+	// Input that comes after the stop or the end of the attempt is for the next one, which it must not forbid.
+	if r.ctx.Err() != nil || m.isUndecided(r) {
+		select {
+		case <-r.inputClosed:
+		case <-r.decided:
+		case <-ctx.Done():
+		}
+		return false, context.Cause(ctx)
+	}
 	ctx, stop := context.WithTimeout(ctx, decisionTimeout)
 	defer stop()
 	mayTake, err = m.consumer.dispatcher.NoteInput(ctx, m.node.ID().Node, queue.Input{Run: r.id, Version: r.assignment.version, IsEmpty: in.End})
