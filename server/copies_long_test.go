@@ -80,7 +80,11 @@ func (c *copies) comeAndGo(stays *server.Server, n int) (took time.Duration) {
 			p.url()
 		}
 		took = time.Since(begun)
-		queueGreeting(t, stays.Node().Named("greeter"))
+		// A repeatable run would leave the tombstone of its retry, which ages with the history, and would count as a note.
+		greeter := stays.Node().Named("greeter")
+		run, err := Greet.Queue(testkit.Soon(t), greeter, "Ann", cluster.RunOptions{AtMostOnce: true})
+		noError(t, err)
+		awaitGreeting(t, greeter, run.ID())
 		for i, p := range all {
 			noError(t, p.Process.Signal([]syscall.Signal{syscall.SIGTERM, syscall.SIGKILL}[i%2]))
 		}
