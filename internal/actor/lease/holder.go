@@ -316,8 +316,9 @@ func (h *holder) next() time.Duration {
 	return next
 }
 
-// retrySilent gives each silent voter one more round to confirm its drops. It may be back, and would keep the names until
-// the lease expires. That blocks them if another voter restarts meanwhile, as the one in a node's own process does.
+// retrySilent gives each silent voter one more round to confirm its drops. Such a voter may be back, and would otherwise keep
+// the names until the lease expires. If another voter restarts meanwhile, no majority can grant those names. That is common,
+// because a copy of a server stops together with its own voter.
 func (h *holder) retrySilent() {
 	for _, p := range h.peers {
 		if p.isSilent && len(p.drops) > 0 {

@@ -31,7 +31,7 @@ func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, clus
 	// If r is about to get a worker, wait briefly, so that the reader sees it running.
 	r.awaitBegin(ctx)
 	// The dispatcher may tell a client of an end before it tells this node. That client must not see the run open again.
-	// After an error, it reads the history.
+	// If the decision does not arrive in time, the error makes the client read the history.
 	if a.IsOver && m.isUndecided(r) {
 		if err := r.awaitDecision(ctx); err != nil {
 			return none, err

@@ -45,7 +45,7 @@ type Manager struct {
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
 	stopExchanges func()              // Ends the exchanges with the queue, and its notices.
 	newResults    chan struct{}       // Signals that a run has an unsaved result.
-	noting        sync.Mutex          // Keeps an older list of those results from replacing a newer one in the notes. It comes before mu.
+	noting        sync.Mutex          // Keeps an older list of results from replacing a newer one in the notes. Lock it before mu.
 
 	warnedOfEntity atomic.Pointer[time.Time] // When the log has last said that an entity is not available.
 

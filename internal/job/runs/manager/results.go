@@ -45,7 +45,7 @@ func (m *Manager) storeLarge(r *run, a *answer) {
 	content := r.large
 	m.mu.Unlock()
 	if isOpen && content != nil && m.upload(m.stopped, r, content) != nil {
-		m.noteResults(m.stopped) // After a failure, the content stays held, and the stop tries again.
+		m.noteResults(m.stopped) // If the disk fails, too, the content stays in memory, and the stop tries again.
 	}
 }
 
