@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -494,4 +495,27 @@ func TestReadRecord_readsWhatCameDuringAFreeze(t *testing.T) {
 	if kind, pid, err := readRecord(ours, ours); kind != shim.Started || pid != 7 {
 		t.Errorf("got %q, %d, %v; want the record", kind, pid, err)
 	}
+}
+
+// The end of the program wakes another thread of the shim, which may take the earlier signal and then lose the processor.
+func TestLongShim_reportsASignalThatCameJustBeforeTheExit(t *testing.T) {
+	rounds := 200 * testkit.Long(t)
+	shutDown := func(t *testing.T) {
+		g := newGroup(t)
+		for i := range rounds {
+			tree := start(t, g, `trap "exit 1" TERM; echo up; sleep 600 & wait`, Command{})
+			time.Sleep(time.Duration(i%30) * time.Millisecond)
+			_ = tree.cmd.Process.Signal(syscall.SIGTERM)
+			_ = syscall.Kill(tree.PID(), syscall.SIGTERM) // The shim may have ended it already.
+			testkit.Receive(t, "the end of the tree", tree.Done())
+			if exit := tree.Exit(); !exit.ShimSignaled {
+				t.Fatalf("round %d: %+v, want the signal of the shim", i, exit)
+			}
+		}
+	}
+	var wg sync.WaitGroup
+	for range 16 { // Unlike parallel tests, these outnumber the processors.
+		wg.Go(func() { t.Run("", shutDown) })
+	}
+	wg.Wait()
 }
