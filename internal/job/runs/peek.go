@@ -44,7 +44,8 @@ func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsInQueue(&run); {
 		excerpt, err := PeekLog.Call(ctx, a.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
 		// Attach instead if the answer is empty, is about another run or attempt, or is older than the end in run.
-		if err != nil || !excerpt.isOf(&run) || run.IsOver() && !excerpt.Run.IsOver() {
+		isOutdated := run.IsOver() && !excerpt.Run.IsOver()
+		if err != nil || !excerpt.isOf(&run) || isOutdated {
 			break
 		}
 		for _, next := range excerpt.Updates {

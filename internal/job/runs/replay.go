@@ -201,6 +201,7 @@ func (a Attacher) readLog(ctx context.Context, node identity.NodeID, run journal
 	run.Kept = true
 	attached := r.Attached
 	r.Attached = func(journal.Run) error { return attached(run) }
+	v.NoFollow = v.NoFollow || run.IsOver() // The node may never learn of the end that the registrars have stored.
 	// Each attempt of a run has its own log. LogID names that of the current one.
 	last, err := a.attachAt(ctx, node, journal.Run{ID: LogID(&run), By: run.By}, Attachment{View: v}, r)
 	if err != nil {

@@ -72,9 +72,15 @@ func TestAttempt_R15HasNoEmptyResultWhileItsNodeLacksTheDecision(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		seen := d.run
 		seen.State, seen.Kept = journal.RunOK, true
-		end, err := w.Attacher().Await(w.Context(), seen, 0)
-		if err != nil || end.Run.State != journal.RunOK || end.Result == nil && !end.NoResult {
-			w.Errorf("got %s with the result %q, %v; want the result, or that it is missing", end.Run.State, end.Result, err)
+		for _, patience := range []time.Duration{0, time.Hour} {
+			begun := time.Now()
+			end, err := w.Attacher().Await(w.Context(), seen, patience)
+			if err != nil || end.Run.State != journal.RunOK || end.Result == nil && !end.NoResult {
+				w.Errorf("got %s with the result %q, %v; want the result, or that it is missing", end.Run.State, end.Result, err)
+			}
+			if time.Since(begun) >= time.Hour {
+				w.Error("a reader waits for the decision, although it knows the end")
+			}
 		}
 		d.change(func() { d.isAway = false })
 	})
@@ -283,6 +289,25 @@ func TestSend_R16forbidsNoRepeatWithInputThatComesTooLate(t *testing.T) {
 		isNoted := slices.ContainsFunc(requestsOf[*queue.Exchange](d), func(x *queue.Exchange) bool { return x.Input != nil })
 		if isTaken || isNoted {
 			w.Errorf("the input is taken: %t, and the queue has heard of it: %t", isTaken, isNoted)
+		}
+	})
+}
+
+func TestSend_R16forbidsNoRepeatWithInputForAHandlerThatIsSlowToEnd(t *testing.T) {
+	slow := task("tidy", func(ctx context.Context, _ *counter, _ int) (int, error) {
+		<-ctx.Done()
+		time.Sleep(time.Minute)
+		return 0, context.Cause(ctx)
+	})
+	atBothNodes(t, slow, func(w *world, host *cluster.Node) {
+		spec := tidy
+		spec.RetryOn = runopt.OnAny
+		d := w.offerAttempt(spec)
+		_ = host.Portal(w.actor.ID()).Cancel(w.Context(), cluster.ErrMoved)
+		time.Sleep(20 * time.Second) // The call has given up on the handler.
+		_, _ = runs.SendToRun.Call(w.Context(), w.service(), runs.InputRequest{ID: d.run.ID, Input: job.Input{Value: []byte("1")}})
+		if slices.ContainsFunc(requestsOf[*queue.Exchange](d), func(x *queue.Exchange) bool { return x.Input != nil }) {
+			w.Errorf("on %v, the queue has heard of input that nobody reads", host.ID())
 		}
 	})
 }

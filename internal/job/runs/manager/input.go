@@ -119,7 +119,7 @@ func (m *Manager) announceInput(ctx context.Context, r *run, in job.Input) (mayT
 	default:
 	}
 	// Input that comes after the stop or the end of the attempt is for the next one, which it must not forbid.
-	if r.ctx.Err() != nil || m.isUndecided(r) {
+	if r.ctx.Err() != nil || r.isCallOver.Load() {
 		select {
 		case <-r.inputClosed:
 		case <-r.decided:

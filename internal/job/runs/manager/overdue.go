@@ -23,6 +23,7 @@ const askHandler = cluster.Func[[]byte, []byte](goworker.HandlerEndpoint)
 // awaitHandler waits for the return of the handler in s, whose call has ended with slow. It reports false if this node
 // stops or loses that of the actor first.
 func (m *Manager) awaitHandler(r *run, s goworker.Slot, slow *cluster.TooSlow) (hasReturned bool) {
+	r.isCallOver.Store(true)
 	m.mu.Lock()
 	r.overdueSlot = s
 	m.mu.Unlock()

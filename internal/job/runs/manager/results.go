@@ -44,8 +44,9 @@ func (m *Manager) storeLarge(r *run, a *answer) {
 	}
 	content := r.large
 	m.mu.Unlock()
-	if isOpen && content != nil && m.upload(m.stopped, r, content) != nil {
-		m.noteResults(m.stopped) // If the disk fails, too, the content stays in memory, and the stop tries again.
+	ctx := context.WithoutCancel(m.stopped) // A stop must not let the end overtake the content. Each step has its own deadline.
+	if isOpen && content != nil && m.upload(ctx, r, content) != nil {
+		m.noteResults(ctx) // If the disk fails, too, the content stays in memory, and the stop tries again.
 	}
 }
 

@@ -61,6 +61,20 @@ func TestResults_R20_areStoredIfADrainHasCrossedThem(t *testing.T) {
 	})
 }
 
+func TestResults_R20_areStoredBeforeTheEndWhileTheNodeStops(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.emptyQueue()
+		w.manager.stop()
+		var a answer
+		a.end.Result = []byte(strconv.Quote(strings.Repeat("x", journal.MaxRecordResult)))
+		w.manager.storeLarge(&run{ctx: w.Context(), state: running, output: new(output)}, &a)
+		if len(requestsOf[*queue.Piece](d)) == 0 {
+			w.Error("the result is not stored")
+		}
+	})
+}
+
 func TestResults_R20_holdUpNoDrain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {

@@ -58,6 +58,7 @@ type run struct {
 	retryIn        time.Duration
 	isDone         bool // It has failed after its work was done.
 	hadInput       atomic.Bool
+	isCallOver     atomic.Bool // Nothing takes input any more, even if the work has yet to end.
 	repeatsLoss    bool        // The dispatcher repeats the attempt if it is lost, and so must know of its input.
 	isInputKnown   atomic.Bool // It takes none, or the dispatcher knows that it gets data.
 	repeatsDrain   bool        // The dispatcher repeats the attempt after a drain, unless it has taken input.

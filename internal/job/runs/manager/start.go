@@ -182,6 +182,7 @@ func (m *Manager) do(r *run, s *runs.StartRequest, awaitsWork bool) {
 		perform = m.workInSlot
 	}
 	a := perform(r, m.node.Portal(s.Actor), &s.Spec)
+	r.isCallOver.Store(true)
 	if awaitsWork {
 		a.err = m.awaitGone(r, &a)
 	}
