@@ -124,6 +124,7 @@ var owners = map[string][]string{
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,
 	"golang.org/x/term":                 {"internal/base/logging", "internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
+	"golang.org/x/text":                 {"internal/base/textfile"},
 }
 
 // pure lists the state machines, and impure what they may not import: they have

@@ -1,0 +1,16 @@
+// Package textfile turns the bytes of a file that a person has saved into text.
+package textfile
+
+import (
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/tandem-actors/tandem/internal/base/must"
+)
+
+// Decode returns the text of data without its byte order mark, which says whether data is UTF-8 or UTF-16. Broken UTF-16
+// becomes U+FFFD. Without a mark, all bytes stay as they are, because a file's name or a secret need not be UTF-8.
+func Decode(data []byte) string {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	return string(must.Get(text, err))
+}
