@@ -25,6 +25,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
+	"github.com/tandem-actors/tandem/internal/testkit/terminal"
 	"github.com/tandem-actors/tandem/internal/user/nodeenv"
 )
 
@@ -191,8 +192,14 @@ func start(t *testing.T, env []string, name string, args ...string) *program {
 	return launch(t, env, exec.Command(filepath.Join(bin, name), args...))
 }
 
-// launch is start for any command.
+// launch is start for any command. "tandem server" gets a terminal, so that it prints its first tokens and logs its user in.
 func launch(t *testing.T, env []string, cmd *exec.Cmd) *program {
+	t.Helper()
+	return launchWith(t, env, cmd, slices.Contains(strings.Fields(strings.Join(cmd.Args, " ")), "server"))
+}
+
+// launchWith is launch with or without a terminal as the standard output. The log goes to a pipe, so that it is JSON.
+func launchWith(t *testing.T, env []string, cmd *exec.Cmd, hasTerminal bool) *program {
 	t.Helper()
 	p := &program{t: t, cmd: cmd, done: make(chan struct{}), eof: make(chan struct{}), more: make(chan struct{})}
 	// On a busy machine, a node may need more than the usual 5 seconds to join. The long trials wait for joins that fail.
@@ -206,6 +213,13 @@ func launch(t *testing.T, env []string, cmd *exec.Cmd) *program {
 		t.Fatal(err)
 	}
 	p.cmd.Stdout, p.cmd.Stderr = w, w
+	outputs := []*os.File{out}
+	if hasTerminal {
+		screen, output := terminal.Open(t)
+		defer output.Close()
+		p.cmd.Stdout = output
+		outputs = append(outputs, screen)
+	}
 	if p.cmd.SysProcAttr == nil {
 		p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	}
@@ -215,8 +229,11 @@ func launch(t *testing.T, env []string, cmd *exec.Cmd) *program {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	var wg sync.WaitGroup
-	wg.Go(func() { p.read(out); close(p.eof) })
+	var wg, readers sync.WaitGroup
+	for _, output := range outputs {
+		readers.Go(func() { p.read(output) })
+	}
+	wg.Go(func() { readers.Wait(); close(p.eof) })
 	wg.Go(func() { _ = p.cmd.Wait(); close(p.done) })
 	t.Cleanup(func() {
 		p.killWithOrphans()

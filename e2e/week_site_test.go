@@ -246,7 +246,8 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 	source, err := filepath.Abs("../clients/python/src")
 	s.check(err)
 	cmd.Dir = s.codeOf(p.version)
-	p.program = launch(s.T, append(env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+filepath.Join(bin, "pycache")), cmd)
+	env = append(env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+filepath.Join(bin, "pycache"))
+	p.program = launchWith(s.T, env, cmd, s.starts == 1) // The first server prints the tokens.
 	s.mark("start", &p)
 	return &p
 }

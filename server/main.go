@@ -25,7 +25,8 @@ import (
 // stopped, and never returns. service.HTTP, service.Go and service.Defer take the ctx of setup.
 //
 // Main prints the URL of the dashboard. At the first start of a new cluster, it also prints tokens for further copies,
-// for machines and for an administrator, unless cfg has a Secret, or the output goes to the journal of systemd.
+// for machines and for an administrator, if its output is a terminal and cfg has no Secret. Otherwise it makes no
+// token, and prints the command with which an administrator gets in.
 //
 // If cfg.Node.Join is set, Main embeds no server, and joins that cluster as service.Main does. So one image runs by itself
 // and under the Helm chart. It refuses to do so if Dir has the state of a server, whose runs would be left behind.
@@ -66,10 +67,16 @@ func (s *Server) printBanner(ctx context.Context, w io.Writer, c *Config) error 
 	if len(ledger.Others(s.self.Name)) == 1 && !c.isStateless() && c.Peers == "" {
 		text += "The cluster has two servers, and needs both until a third has joined.\n\n"
 	}
-	tokens := fmt.Sprintf("For tokens, run tandem token server, join or login with --state-dir %s\n\n", dir)
+	tokens := fmt.Sprintf(`These print the commands that add a server, that add a machine, and that log in an administrator:
+
+  tandem token server --state-dir %[1]s
+  tandem token join --state-dir %[1]s
+  tandem token login admin --scope admin --state-dir %[1]s
+
+`, dir)
 	if strings.TrimSpace(c.Secret) != "" {
 		tokens = fmt.Sprintf("To log in, with the secret in $TANDEM_SECRET:\n\n  tandem login %s\n\n", usererr.Quote(s.URL()))
-	} else if len(ledger.Tokens) == 0 && !logging.IsJournal(w) {
+	} else if len(ledger.Tokens) == 0 && logging.MayShowSecrets(w) {
 		if tokens, err = s.firstTokens(context.WithoutCancel(ctx)); err != nil { // A signal must not leave some unprinted.
 			return err
 		}

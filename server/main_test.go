@@ -23,6 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/terminal"
 	"github.com/tandem-actors/tandem/server"
 	"github.com/tandem-actors/tandem/service"
 )
@@ -73,12 +74,23 @@ type process struct {
 
 func startMain(t *testing.T, pkg string, env ...string) *process {
 	t.Helper()
+	return startMainWith(t, pkg, false, env)
+}
+
+// startOnTerminal starts a server that prints its first tokens.
+func startOnTerminal(t *testing.T, pkg string, env ...string) *process {
+	t.Helper()
+	return startMainWith(t, pkg, true, env)
+}
+
+func startMainWith(t *testing.T, pkg string, hasTerminal bool, env []string) *process {
+	t.Helper()
 	self, err := os.Executable()
 	noError(t, err)
 	home := t.TempDir()
 	out, err := os.Create(filepath.Join(home, "output"))
 	noError(t, err)
-	defer out.Close()
+	t.Cleanup(func() { noError(t, out.Close()) })
 	life, kill := context.WithTimeout(t.Context(), 4*testkit.Timeout) // It spans several waits of the test.
 	t.Cleanup(kill)
 	p := &process{exec.CommandContext(life, self), t, out.Name()}
@@ -86,6 +98,9 @@ func startMain(t *testing.T, pkg string, env ...string) *process {
 	p.Env = []string{"TEST_MAIN=" + pkg, "HOME=" + home, "TANDEM_HTTP=" + anyPort, "TANDEM_LISTEN=" + anyPort, "TANDEM_LIMITS_LINK_TIMEOUT=30s"}
 	p.Env = append(p.Env, env...)
 	p.Stdout, p.Stderr = out, out
+	if hasTerminal {
+		p.Stdout = terminal.Into(t, out)
+	}
 	noError(t, p.Start())
 	t.Cleanup(func() {
 		_ = p.Wait() // The end of the test has killed it.
@@ -161,10 +176,10 @@ func TestMain_aSecondSignalAborts(t *testing.T) {
 
 func TestMain_printsWhatStartsFurtherCopies(t *testing.T) {
 	t.Parallel()
-	first := startMain(t, "server", "TANDEM_CONFIG=node.yaml", "TANDEM_REALM=shop")
+	first := startOnTerminal(t, "server", "TANDEM_CONFIG=node.yaml", "TANDEM_REALM=shop")
 	first.await("does not use TANDEM_CONFIG, TANDEM_REALM")
 	second := startMain(t, "server", strings.Fields(first.await(`TANDEM_JOIN=.*\n`))...)
-	second.await("(?s)two servers.*For tokens.*service ready")
+	second.await("(?s)two servers.*tandem token server.*service ready")
 	noError(t, second.Process.Signal(syscall.SIGTERM))
 	second.exits(0)
 	second.await("the other server needs this one")

@@ -127,7 +127,7 @@ func TestMain_aCollectorGetsAllThatCanBeScraped(t *testing.T) {
 	sink, err := otlpsink.Start()
 	noError(t, err)
 	t.Cleanup(func() { _ = sink.Close() })
-	p := startMain(t, "measured", "TANDEM_NAME=shop", "OTEL_METRIC_EXPORT_INTERVAL=200", "OTEL_EXPORTER_OTLP_METRICS_ENDPOINT="+sink.URL()+"/v1/metrics")
+	p := startOnTerminal(t, "measured", "TANDEM_NAME=shop", "OTEL_METRIC_EXPORT_INTERVAL=200", "OTEL_EXPORTER_OTLP_METRICS_ENDPOINT="+sink.URL()+"/v1/metrics")
 	p.await("service ready")
 	testkit.Retry(t, func() error {
 		if n := collected(t, sink)[endedRun]; n != 1 {

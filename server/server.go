@@ -12,10 +12,10 @@
 //
 // # Three copies
 //
-// Three copies of a program form a cluster that survives the loss of one. The first needs no setting, and Main prints
-// TANDEM_JOIN and TANDEM_JOIN_TOKEN for both others. In code, these are [Server.URL] and [Server.ServerToken]. On one
-// host, each copy also needs a Dir and a Listen of its own. Later starts need only Dir, and Database if there is one. They
-// may come in any order.
+// Three copies of a program form a cluster that survives the loss of one. The first needs no setting, and on a terminal
+// Main prints TANDEM_JOIN and TANDEM_JOIN_TOKEN for both others. In code, these are [Server.URL] and
+// [Server.ServerToken]. On one host, each copy also needs a Dir and a Listen of its own. Later starts need only Dir, and
+// Database if there is one. They may come in any order.
 //
 // # Upgrades
 //

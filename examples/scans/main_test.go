@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/terminal"
 )
 
 // asProgram is the variable that makes this binary the program itself.
@@ -52,7 +53,7 @@ func launchReplica(t *testing.T, sandbox, env []string) *replica {
 	args := slices.Concat(sandbox, []string{os.Args[0], "-http", r.addr})
 	r.Cmd = exec.CommandContext(t.Context(), args[0], args[1:]...)
 	r.Env = append([]string{asProgram + "=1"}, env...)
-	r.Stdout, r.Stderr = &r.log, &r.log
+	r.Stdout, r.Stderr = terminal.Into(t, &r.log), &r.log // Only a terminal gets the first tokens.
 	check(t, r.Start())
 	t.Cleanup(func() {
 		_ = r.Wait() // It was killed.
@@ -108,7 +109,12 @@ func TestLongScans_outlastOneOfThreeCopies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			first := startReplica(t)
-			join := regexp.MustCompile(`TANDEM_JOIN(_TOKEN)?=\S+`).FindAllString(first.log.String(), 2)
+			var join []string
+			testkit.Eventually(t, "the first tokens", func() bool {
+				join = regexp.MustCompile(`TANDEM_JOIN(_TOKEN)?=\S+\s`).FindAllString(first.log.String(), 2)
+				return len(join) == 2
+			})
+			join = strings.Fields(strings.Join(join, ""))
 			second, third := startReplica(t, join...), startReplica(t, join...)
 
 			const pages = 50

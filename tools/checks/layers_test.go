@@ -123,7 +123,8 @@ var owners = map[string][]string{
 	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/trust/provenance", "internal/process", "internal/serve/web"},
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,
-	"golang.org/x/term":                 {"internal/base/logging", "internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
+	"github.com/creack/pty":             {"internal/testkit/terminal"},
+	"golang.org/x/term":                 {"internal/testkit/terminal", "internal/base/logging", "internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
 	"golang.org/x/text":                 {"internal/base/textfile"},
 }
 

@@ -6,14 +6,17 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/terminal"
 )
 
 // network makes the machines, and stays until its input ends. It is the first process of a namespace, so the kernel then
@@ -102,6 +105,15 @@ func (m *machines) start(t *testing.T, machine, text string, keepsRunning bool) 
 	cmd.Env = append([]string{"HOME=" + home, "TMPDIR=" + home + "/.tmp", "USER=ann", "LOGNAME=ann", "LANG=C.UTF-8"}, m.env...)
 	cmd.Stdout = &p.output
 	cmd.Stderr = &p.output
+	if keepsRunning && strings.Contains(text, "tandem server") { // It prints its first tokens only to a terminal.
+		screen, output := terminal.Open(t)
+		defer output.Close()
+		cmd.Stdout = output
+		go func() { // It ends with the machines at the latest.
+			defer screen.Close()
+			_, _ = io.Copy(&p.output, screen) // The end of a terminal is an error.
+		}()
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

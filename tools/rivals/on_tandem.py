@@ -48,12 +48,20 @@ class System(system.Base):
                 self.spawn([TANDEM, "run", *flags])
         elif self.variant == "hop":
             self.spawn([TANDEM, "server", "--advertise", "127.0.0.1"])
-            system.until(Path("~/.config/tandem/clusters.json").expanduser().exists)  # It has logged in its user.
+            system.until(self.log_in)
             token = subprocess.check_output([TANDEM, "token", "join", "-o", "name"], text=True).strip()
             self.spawn([TANDEM, "join", "127.0.0.1", "--token", token, "--name", "workers", *workers])
         else:
             self.spawn([TANDEM, "server", "--advertise", "127.0.0.1", *workers])
+            system.until(self.log_in)
         system.until(self.has_pools)
+
+    def log_in(self) -> bool:
+        """Logs this user in, and reports whether the server was ready for that."""
+        mint = [TANDEM, "token", "login", "admin", "--scope", "admin", "-o", "name"]
+        token = subprocess.run(mint, capture_output=True, text=True, check=False).stdout.strip()
+        login = [TANDEM, "login", "127.0.0.1", "--token", token]
+        return bool(token) and subprocess.run(login, capture_output=True, check=False).returncode == 0
 
     def start_store(self) -> list[str]:
         """Returns the flags of the registrar."""

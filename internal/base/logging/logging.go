@@ -17,7 +17,7 @@ import (
 // trace have the attributes trace_id and span_id.
 func New(w io.Writer, level slog.Level) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
-	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+	if isTerminal(w) {
 		return slog.New(inTrace{slog.NewTextHandler(w, options)})
 	}
 	return slog.New(inTrace{slog.NewJSONHandler(escapingWriter{w}, options)})
@@ -57,13 +57,11 @@ func (h inTrace) WithAttrs(attrs []slog.Attr) slog.Handler {
 // WithGroup implements [slog.Handler].
 func (h inTrace) WithGroup(name string) slog.Handler { return inTrace{h.Handler.WithGroup(name)} }
 
-// IsJournal reports whether w is connected to the journal of systemd. Programs inherit $JOURNAL_STREAM, so it does not
-// say that by itself. The journal is a socket, and a terminal, a pipe or a file is none.
-func IsJournal(w io.Writer) bool {
+// MayShowSecrets reports whether a server may print tokens to w: only to a terminal, because all else ends up in a log.
+// So does the terminal of a container's first process.
+func MayShowSecrets(w io.Writer) bool { return isTerminal(w) && os.Getpid() != 1 }
+
+func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
-	if !ok || os.Getenv("JOURNAL_STREAM") == "" {
-		return false
-	}
-	info, err := f.Stat()
-	return err != nil || info.Mode()&os.ModeSocket != 0
+	return ok && term.IsTerminal(int(f.Fd()))
 }

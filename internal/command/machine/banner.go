@@ -17,7 +17,7 @@ import (
 )
 
 // printBanner says where the server listens, and how others get in. Only the server that has made the keys prints
-// tokens, at its first start, and not into the journal.
+// tokens, at its first start, and only to a terminal. Otherwise it makes none.
 func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll.State) error {
 	ledger, err := state.Ledger()
 	if err != nil {
@@ -42,9 +42,9 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 	if len(s.Secret) > 0 {
 		fmt.Fprintf(&b, "With the secret in $TANDEM_SECRET, the first command logs you in. The second prints how to add a machine:\n\n  %s %s\n  %s\n\n",
 			cli.Named("tandem login"), cli.Quote("https://"+shown), cli.Named("tandem token join"))
-	} else if !isNewCluster || !s.printsTokens || logging.IsJournal(w) {
-		b.WriteString("These print the commands that add a machine, and that log in:\n\n")
-		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("tandem token join"), s.stateArgument(), cli.Named("tandem token login NAME"))
+	} else if !isNewCluster || !logging.MayShowSecrets(w) {
+		b.WriteString("These print the commands that add a machine, and that log in an administrator:\n\n")
+		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("tandem token join"), s.stateArgument(), cli.Named("tandem token login admin --scope admin"))
 	} else if err := s.printFirstTokens(&b, self, state); err != nil {
 		return err
 	}

@@ -9,12 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -72,27 +70,6 @@ func TestExplain_hasAHintForEachFailure(t *testing.T) {
 	} {
 		if got, ok := enroll.Explain(fmt.Errorf("server a: %w", err), enroll.Join).(*cli.Error); !ok || !strings.Contains(got.Hint, want) {
 			t.Errorf("%v: got %+v, want the hint %q", err, got, want)
-		}
-	}
-}
-
-func TestIsJournal_holdsOnlyForItsSocket(t *testing.T) {
-	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	socket, other := os.NewFile(uintptr(pair[0]), ""), os.NewFile(uintptr(pair[1]), "")
-	defer socket.Close()
-	defer other.Close()
-	file, err := os.Create(filepath.Join(t.TempDir(), "out"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	for variable, want := range map[string]bool{"": false, "8:1234": true} {
-		t.Setenv("JOURNAL_STREAM", variable)
-		if logging.IsJournal(socket) != want || logging.IsJournal(file) {
-			t.Errorf("with $JOURNAL_STREAM=%q: %t for a socket, %t for a file", variable, logging.IsJournal(socket), logging.IsJournal(file))
 		}
 	}
 }

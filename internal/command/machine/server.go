@@ -16,14 +16,13 @@ import (
 // serverFlags are the flags of server.
 type serverFlags struct {
 	server.Config
-	node         *node.Launcher
-	state        *stateFlag
-	flags        *tokenFlags
-	hide         *hideFlag
-	secret       *secretFlag
-	database     *registrar.DatabaseFlags
-	printsTokens bool
-	origin       server.Origin
+	node     *node.Launcher
+	state    *stateFlag
+	flags    *tokenFlags
+	hide     *hideFlag
+	secret   *secretFlag
+	database *registrar.DatabaseFlags
+	origin   server.Origin
 }
 
 func serverCommand() *cobra.Command {
@@ -31,8 +30,9 @@ func serverCommand() *cobra.Command {
 		Use:   "server",
 		Short: "Run the server of a cluster until Ctrl-C",
 		Long: `Run a registrar and a gateway in one process. At its first start, the server makes the
-keys and certificates of a new cluster, and prints the commands with which machines
-join it and people log in. All connections are authenticated and encrypted.
+keys and certificates of a new cluster. On a terminal, it prints the commands with which
+machines join it and people log in. Into a log it prints no token: get one from
+"tandem token". All connections are authenticated and encrypted.
 
 The port 8400 is enough for people and for machines, also behind a proxy.
 With --join, this becomes a second or third server of a cluster. Run one, or three.
@@ -61,7 +61,6 @@ Signals and further settings are those of "tandem start".`,
 	flags.StringVar(&r.Ring, "ring", r.Ring, "host:port for the gossip that detects dead servers, TCP and UDP")
 	flags.IntVar(&r.Voters, "voters", 0, "how many servers the cluster has; a new, lower number removes the stopped ones; with a secret, also $TANDEM_VOTERS (default: those that have joined)")
 	flags.StringSliceVar(&s.Forget, "forget", nil, "`names` of servers that have stopped for good, to remove them from the cluster")
-	flags.BoolVar(&s.printsTokens, "print-tokens", true, "print tokens at the first start, unless the output goes to the journal")
 	flags.BoolVar(&r.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again, if their token allows it")
 	flags.StringVar(&s.TLSCert, "tls-cert", "", "`file` with your own certificate and its intermediates, for browsers and curl; it is read again when it changes")
 	flags.StringVar(&s.TLSKey, "tls-key", "", "`file` with the key of --tls-cert")
@@ -73,7 +72,7 @@ Signals and further settings are those of "tandem start".`,
 	s.node = node.AddFlags(cmd, server.NodeDefaults())
 	s.node.Role = node.Server
 	cli.GroupFlags(cmd,
-		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "secret-file", "join", "token", "token-file", "print-tokens", "voters", "forget", "pool", "config"}},
+		cli.FlagGroup{Title: "Flags", Flags: []string{"advertise", "name", "state-dir", "secret-file", "join", "token", "token-file", "voters", "forget", "pool", "config"}},
 		cli.FlagGroup{Title: "Ports", Flags: []string{"http", "plain-http", "one-port", "tls-cert", "tls-key", "gateway", "nats-listen", "direct", "nats-cluster-port", "gossip", "ring"}},
 		addFleetFlags(cmd, &s.Fleet))
 	cmd.RunE = s.run

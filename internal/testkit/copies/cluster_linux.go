@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/testkit/terminal"
 )
 
 // A Cluster has three copies with a server, and four nodes. These join through the one port with a token, so each has a
@@ -44,10 +45,9 @@ func Start(t *testing.T) *Cluster {
 	c := &Cluster{t: t, dir: t.TempDir()}
 	s1 := c.add("s1", "TANDEM_LISTEN="+testkit.FreeAddr(t))
 	s1.awaitReady()
-	banner := regexp.MustCompile(`(?s)TANDEM_JOIN=(\S+) TANDEM_JOIN_TOKEN=(\S+).*?tandem join \S+ --token (\S+)`).FindStringSubmatch(s1.Log.String())
-	if banner == nil {
-		t.Fatal("the first server has printed no tokens")
-	}
+	tokens := regexp.MustCompile(`(?s)TANDEM_JOIN=(\S+) TANDEM_JOIN_TOKEN=(\S+).*?tandem join \S+ --token (\S+)\n`)
+	testkit.Eventually(t, "the first server prints tokens", func() bool { return tokens.MatchString(s1.Log.String()) })
+	banner := tokens.FindStringSubmatch(s1.Log.String())
 	server := func(name string) *Copy {
 		return c.add(name, "TANDEM_LISTEN="+testkit.FreeAddr(t), "TANDEM_JOIN="+banner[1], "TANDEM_JOIN_TOKEN="+banner[2])
 	}
@@ -80,6 +80,7 @@ func (c *Cluster) add(name string, env ...string) *Copy {
 	home := c.t.TempDir()
 	env = append(env, asProgram+"=1", "HOME="+home, "TANDEM_NAME="+name, "TANDEM_STATE_DIR="+filepath.Join(home, "state"))
 	added := &Copy{Name: name, Addr: testkit.FreeAddr(c.t), t: c.t, dir: c.dir, env: env}
+	added.screen = terminal.Into(c.t, &added.Log)
 	added.start()
 	c.t.Cleanup(func() {
 		_ = added.cmd.Wait() // It was killed.

@@ -34,6 +34,8 @@ type Copy struct {
 	dir string
 	env []string
 	cmd *exec.Cmd
+	// screen is the terminal of the process, without which a server prints no tokens.
+	screen *os.File
 	// earlier is the length of Log at the latest start.
 	earlier int
 }
@@ -44,7 +46,7 @@ func (c *Copy) start() {
 	c.earlier = len(c.Log.String())
 	c.cmd = exec.CommandContext(c.t.Context(), program, "-http", c.Addr)
 	c.cmd.Dir, c.cmd.Env = c.dir, c.env
-	c.cmd.Stdout, c.cmd.Stderr = &c.Log, &c.Log
+	c.cmd.Stdout, c.cmd.Stderr = c.screen, &c.Log
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // A test that times out runs no cleanup.
 	c.check(c.cmd.Start())
 }
