@@ -4,11 +4,13 @@ package server_test
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 	"github.com/tandem-actors/tandem/server"
@@ -115,13 +118,29 @@ func (c *copies) remains(stays *server.Server) string {
 	noError(c.t, err)
 	machines, err := api.Machines(c.t.Context())
 	noError(c.t, err)
-	return fmt.Sprintf("ledger: %d bytes\nmachines: %d\n", len(text), len(machines.Machines)) + pgtest.Exec(c.t, c.cfg.Database, `
+	counts := fmt.Sprintf("ledger: %d bytes\nmachines: %d\nnotes and cancels: %d\n", len(text), len(machines.Machines), c.notesAndCancels())
+	return counts + pgtest.Exec(c.t, c.cfg.Database, `
 		SELECT concat_ws(E'\n',
-			'notes and cancels: ' || (SELECT count(*) FROM tandem_entries WHERE kind NOT IN ('run', 'event')),
 			'shared: ' || (SELECT count(*) FROM tandem_shared),
 			'voter: ' || (SELECT count(*) FROM tandem_voter),
 			'accounts: ' || (SELECT count(*) FROM tandem_accounts),
 			'meta: ' || (SELECT cardinality(cluster) + cardinality(witnesses) FROM tandem_meta))`)
+}
+
+// notesAndCancels leaves out the segments of the dispatcher. On a busy machine its terms change, and it keeps the last 256.
+func (c *copies) notesAndCancels() (n int) {
+	heads := pgtest.Exec(c.t, c.cfg.Database, `SELECT string_agg(encode(head, 'hex'), ' ') FROM tandem_entries WHERE kind NOT IN ('run', 'event')`)
+	for text := range strings.FieldsSeq(heads) {
+		var head struct {
+			Entry *store.Entry `cbor:"1,keyasint"`
+		}
+		data, err := hex.DecodeString(text)
+		noError(c.t, errors.Join(err, store.Unmarshal(data, &head)))
+		if !head.Entry.IsNote(store.NoteSegment) {
+			n++
+		}
+	}
+	return n
 }
 
 func TestLongCopies_twentyFitTheUsualLimitOfConnections(t *testing.T) {
