@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/node/program"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	nodeserver "github.com/tandem-actors/tandem/internal/node/server"
@@ -150,13 +152,13 @@ func (c *Config) readServerEnv() error {
 
 // nodeForStart returns the settings of the node of [Start].
 func (c *Config) nodeForStart() runner.Config {
+	node := c.Node
+	node.Logger = cmp.Or(node.Logger, observe.DefaultLogger())
 	if c.envNode == nil {
-		return program.Configure(program.Defaults(true), c.Node)
+		return program.Configure(program.Defaults(true), node)
 	}
-	if c.Node.Logger != nil {
-		program.WarnOfIgnored(c.Node.Logger, os.Getenv, true)
-	}
-	return program.Configure(*c.envNode, c.Node)
+	program.WarnOfIgnored(node.Logger, os.Getenv, true)
+	return program.Configure(*c.envNode, node)
 }
 
 func getenv(name string) string { return strings.TrimSpace(os.Getenv(name)) }
@@ -211,7 +213,7 @@ func (c *Config) check(ctx context.Context) error {
 // hold up the others.
 func checkNode(ctx context.Context, cfg cluster.Config) error {
 	cfg.Ring, cfg.Direct = "", cluster.DirectOff
-	cfg.Logger = nil
+	cfg.Logger = slog.New(slog.DiscardHandler)
 	n, err := cluster.Start(context.WithoutCancel(ctx), cfg)
 	if err != nil {
 		return err

@@ -55,7 +55,7 @@ func (s *Server) run(ctx context.Context, c Config, node runner.Config, ready fu
 	}
 	cfg.HasFreePort = hasFreePort
 	cfg.Registrar.Traces = c.Node.TracerProvider
-	log := cmp.Or(node.Logger, slog.New(slog.DiscardHandler))
+	log := node.Logger
 	var votes daemon.Votes
 	cfg.Registrar.Started = func(v daemon.Votes) { votes = v }
 	cfg.Ready = func(self enroll.Server, state *enroll.State) error {

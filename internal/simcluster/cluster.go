@@ -5,6 +5,7 @@
 package simcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -135,6 +136,7 @@ func (c *Cluster) Start(cfg cluster.Config) *cluster.Node {
 	cfg.Peer = nil
 	cfg.Bus = bus
 	cfg.Realm = ""
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)) // The faults that a test injects would flood its output.
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	n, err := cluster.Start(ctx, cfg)

@@ -55,7 +55,7 @@ func (d *declarer) add(ctx context.Context, a *Actor) error {
 		return nil
 	}
 	log := d.node.Cfg.Logger
-	if !log.Enabled(ctx, slog.LevelError) { // The node has no logger, and the program gets no error for a typo.
+	if !log.Enabled(ctx, slog.LevelError) { // The node discards its log, as in clustertest, and the program gets no error for a typo.
 		log = slog.Default()
 	}
 	for _, s := range a.schedules() {
