@@ -87,7 +87,7 @@ func createKeys(dir string, fill func(dir string) error) error {
 	if err := errors.Join(os.RemoveAll(draft), os.MkdirAll(draft, 0o700)); err != nil {
 		return err
 	}
-	if err := fill(draft); err != nil {
+	if err := errors.Join(statedir.KeepOutOfGit(draft), fill(draft)); err != nil {
 		return errors.Join(err, os.RemoveAll(draft))
 	}
 	parent, err := statedir.Open(filepath.Dir(dir))

@@ -11,7 +11,7 @@ import (
 
 // LockDir makes the state directory at path, and keeps other processes from running in it until the result is closed.
 func LockDir(path string) (io.Closer, error) {
-	dir, err := statedir.Open(path)
+	dir, err := statedir.OpenOwn(path)
 	if err != nil {
 		return nil, usererr.Errorf(usererr.Permission, "give --state-dir a directory that you can write to", "%w", err)
 	}

@@ -28,7 +28,7 @@ var (
 // restoreDir puts a backup into a state directory. It prepares all parts in a directory of its own, so that a refusal
 // or a bad file changes nothing.
 func restoreDir(ctx context.Context, in io.Reader, to restoreTarget) (r restored, err error) {
-	dir, err := statedir.Open(to.dir)
+	dir, err := statedir.OpenOwn(to.dir)
 	if err != nil {
 		return r, err
 	}

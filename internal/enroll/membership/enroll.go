@@ -30,7 +30,7 @@ const (
 
 // lockKeys keeps other commands of this machine from using a token, until the result is closed.
 func (j *Joiner) lockKeys(ctx context.Context) (io.Closer, error) {
-	dir, err := statedir.Open(j.dir)
+	dir, err := statedir.OpenOwn(j.dir)
 	if err != nil {
 		return nil, usererr.Errorf(usererr.Permission, "give --state-dir a directory that you can write to", "%w", err)
 	}

@@ -33,7 +33,7 @@ func (r *registrar) openState() error {
 	if r.cfg.StateDir == "" {
 		return nil
 	}
-	dir, err := statedir.Open(r.cfg.StateDir)
+	dir, err := statedir.OpenOwn(r.cfg.StateDir)
 	if err != nil {
 		return &StateError{err}
 	}

@@ -1,0 +1,37 @@
+package statedir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+const (
+	ignoreFile = ".gitignore"
+	ignoreAll  = "# Tandem keeps keys or data here, which do not belong in a repository.\n*\n"
+)
+
+// OpenOwn is [Open] for a directory that has only Tandem's files. It also calls [KeepOutOfGit].
+func OpenOwn(path string) (*Dir, error) {
+	dir, err := Open(path)
+	if err != nil {
+		return nil, err
+	}
+	return dir, KeepOutOfGit(path)
+}
+
+// KeepOutOfGit makes git ignore all files in the directory at path. It leaves a .gitignore that is there, and the top of
+// a repository or of a Go module, whose other files are the user's.
+func KeepOutOfGit(path string) error {
+	for _, name := range []string{ignoreFile, ".git", "go.mod"} {
+		if _, err := os.Lstat(filepath.Join(path, name)); !errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	}
+	if err := ReplacePrivate(filepath.Join(path, ignoreFile), []byte(ignoreAll)); err != nil {
+		return fmt.Errorf("keep %s out of git: %w", path, err)
+	}
+	return nil
+}
