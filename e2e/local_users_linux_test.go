@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -44,5 +46,16 @@ func TestSupervised_servesOtherUsersOnlyIfTold(t *testing.T) {
 		var where struct{ Dashboard string }
 		succeed(t, json.Unmarshal(text, &where))
 		wantForOtherUser(t, want, gateway, where.Dashboard)
+	}
+}
+
+func TestKeylessCluster_servesOtherUsersOnlyIfTold(t *testing.T) {
+	t.Parallel()
+	for allows, want := range map[string]int{"false": http.StatusForbidden, "true": http.StatusOK} {
+		env := append(emptyState(t), "TANDEM_ALLOW_OTHER_USERS="+allows)
+		r := serveWith(t, env, bin)
+		node := launch(t, env, exec.Command(filepath.Join(bin, "node"), "run", "--join", r.NATS, "--http", anyPort))
+		gateway := node.prints(1, `"(http://127\.0\.0\.1:\d+)"`)[1]
+		wantForOtherUser(t, want, r.HTTP, gateway)
 	}
 }

@@ -56,8 +56,8 @@ type Config struct {
 	// Doorman decides who may connect and what they may do. If nil, all clients are admitted without
 	// restrictions.
 	Doorman Doorman
-	// OwnUserOnly admits only clients that belong to the user of this process, or to root. It needs Linux and a loopback
-	// address as Host, and excludes a Doorman and links to other brokers.
+	// OwnUserOnly admits only clients and brokers that belong to the user of this process, or to root. It needs Linux and a
+	// loopback address as Host, and excludes a Doorman.
 	OwnUserOnly bool
 	// Port is for clients. If zero, a free one is taken.
 	Port int
@@ -99,6 +99,9 @@ func (c Config) options() (*server.Options, error) {
 	if err := c.checkOwnUserOnly(o.Host); err != nil {
 		return nil, err
 	}
+	if c.OwnUserOnly {
+		o.AuthTimeout = startTimeout.Seconds() // On a busy machine, a client may need more than the default.
+	}
 	if c.TLS != nil {
 		o.TLS = true
 		o.TLSConfig = c.TLS
@@ -121,6 +124,9 @@ func (c Config) options() (*server.Options, error) {
 		Advertise:     o.ClientAdvertise,
 		TLSConfig:     c.LinkTLS,
 		TLSTimeout:    handshakeTimeout.Seconds(),
+	}
+	if c.OwnUserOnly { // Without a user name, the server would take messages from a link that it has not checked.
+		o.Cluster.Username, o.Cluster.AuthTimeout = linkUser, startTimeout.Seconds()
 	}
 	var err error
 	o.Routes, err = parseRoutes(c.Routes)
@@ -159,8 +165,7 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	users := &userAuth{log: log.log}
 	if cfg.OwnUserOnly {
-		effective.CustomClientAuthentication = users
-		effective.AuthTimeout = startTimeout.Seconds() // On a busy machine, a client may need more than the default.
+		effective.CustomClientAuthentication, effective.CustomRouterAuthentication = users, userLinkAuth{users}
 	}
 	sortRoutes(effective.Routes)
 	s, err := server.NewServer(effective)

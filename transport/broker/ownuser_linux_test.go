@@ -35,7 +35,7 @@ func TestBroker_ownUserOnlyRefusesOthers(t *testing.T) {
 
 func TestStart_ownUserOnlyExcludesOtherWaysIn(t *testing.T) {
 	t.Parallel()
-	for _, cfg := range []broker.Config{{ClusterName: "c"}, {Host: "0.0.0.0"}, {Doorman: new(fakeDoorman)}} {
+	for _, cfg := range []broker.Config{{Host: "0.0.0.0"}, {Doorman: new(fakeDoorman)}} {
 		cfg.OwnUserOnly = true
 		if b, err := broker.Start(testkit.Soon(t), cfg); err == nil {
 			b.Close()

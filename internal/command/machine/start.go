@@ -77,7 +77,7 @@ prints it, and the old code stays.
 	s.node.Role = node.Machine
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Flags", Flags: []string{"reload", "workers", "concurrency", "python", "pool", "config", "join", "token", "token-file", "name", "state-dir"}},
-		cli.FlagGroup{Title: "A cluster without a server", Flags: []string{"nats", "keys", "nats-creds", "realm", "insecure"}})
+		cli.FlagGroup{Title: "A cluster without a server", Flags: []string{"nats", "keys", "nats-creds", "realm", "insecure", cli.OtherUsersFlag}})
 	cmd.RunE = s.run
 	return cmd
 }
@@ -243,7 +243,7 @@ func (s *starter) runPlain(cmd *cobra.Command) error {
 func (s *starter) runJoining(cmd *cobra.Command) (err error) {
 	if s.node.HasAccessFlags() {
 		const hint = "a server gives this machine its keys; to use your own, give --nats a URL, like nats://a.example:4222"
-		return cli.Errorf(cli.Usage, hint, "--keys, --realm, --nats-creds and --insecure do not apply to the cluster of a server")
+		return cli.Errorf(cli.Usage, hint, "--keys, --realm, --nats-creds, --insecure and --allow-other-users do not apply to the cluster of a server")
 	}
 	machine := joiner.Config{Token: s.token, IsInHome: s.state.value == ""}
 	if s.join != "" {

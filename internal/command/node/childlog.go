@@ -195,3 +195,6 @@ func explainRegistrar(err error) error {
 	}
 	return err
 }
+
+// ownUserFlag is the flag with which a local cluster tells its registrar to refuse other users.
+const ownUserFlag = "own-user-only"

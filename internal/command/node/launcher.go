@@ -42,7 +42,7 @@ func newLauncher(flags *pflag.FlagSet, defaults runner.Config) *Launcher {
 }
 
 // accessFlags say how to use a cluster that has no server.
-var accessFlags = []string{"keys", "realm", "nats-creds", "insecure"}
+var accessFlags = []string{"keys", "realm", "nats-creds", "insecure", cli.OtherUsersFlag}
 
 // AddFlags gives cmd the flags for a node in the cluster of a server, except for those that cmd has itself, and those in
 // without.
@@ -122,6 +122,11 @@ func (l *Launcher) Run(ctx context.Context, stderr io.Writer, run func(context.C
 	cfg, err := reloads.start(ctx, stderr)
 	if err != nil {
 		return err
+	}
+	if cfg.HTTP != "" && cfg.Keys == "" && !cfg.Insecure {
+		if cfg.IsOwnUserOnly, err = cli.IsOwnUserOnly(l.flags, stderr); err != nil {
+			return err
+		}
 	}
 	log := cmp.Or(cfg.Logger, logging.New(stderr, l.level))
 	if l.watchesCode && !l.child {

@@ -60,7 +60,6 @@ type local struct {
 	tools             []string
 	actions           bool // whether the dashboard may change anything
 	isSupervised      bool // whether a program owns the cluster
-	allowsOthers      bool // the value of --allow-other-users
 	isOwnUserOnly     bool // see chooseUsers
 
 	isTandem bool // whether the program is tandem, and not node
@@ -127,7 +126,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "tandem sta
 	cmd.Flags().StringSliceVar(&l.origins, "allow-origin", nil, usageOrigin)
 	cmd.Flags().StringVar(&l.realm, "realm", identity.DefaultRealm, "name of the cluster on its NATS server")
 	cli.AddKeys(cmd.Flags(), &l.keys)
-	l.addOthersFlag(cmd)
+	cli.AddOtherUsers(cmd.Flags())
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", true, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this machine")
 	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
 	cmd.Flags().StringVar(&l.state, "state-dir", "", "directory in which the history of runs and cancels lasts until the next start (default: none)")
@@ -151,6 +150,14 @@ func (l *local) check() (err error) {
 		return err
 	}
 	l.origins, err = runner.ParseOrigins(l.origins)
+	return err
+}
+
+// chooseUsers decides whether the cluster refuses the other users of this machine. With keys, tokens decide who may use it.
+func (l *local) chooseUsers(cmd *cobra.Command) (err error) {
+	if l.keys == "" {
+		l.isOwnUserOnly, err = cli.IsOwnUserOnly(cmd.Flags(), cmd.ErrOrStderr())
+	}
 	return err
 }
 
@@ -264,7 +271,7 @@ func nodeName(i int) string { return "node-" + strconv.Itoa(i+1) }
 func (l *local) startRegistrar(ctx context.Context) (*process.Reexec, daemon.Ready, error) {
 	var ready daemon.Ready
 	c, err := l.start(ctx, "registrar", &ready, registrarGrace, localRegistrarName, "--http", l.http, "--nats-listen", l.nats, "--realm", l.realm, "--keys", l.keys,
-		"--state-dir="+l.state, "--dashboard-actions="+strconv.FormatBool(l.actions), l.ownUserArg())
+		"--state-dir="+l.state, "--dashboard-actions="+strconv.FormatBool(l.actions), "--"+ownUserFlag+"="+strconv.FormatBool(l.isOwnUserOnly))
 	return c, ready, err
 }
 
@@ -292,7 +299,7 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 				args = append(args, "--app="+app, "--python="+l.python)
 			}
 			if i == 0 {
-				args = append(args, "--http", l.gateway, l.ownUserArg())
+				args = append(args, "--http", l.gateway, "--"+cli.OtherUsersFlag+"="+strconv.FormatBool(!l.isOwnUserOnly))
 				for _, origin := range l.origins {
 					args = append(args, "--allow-origin", origin)
 				}

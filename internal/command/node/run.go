@@ -46,8 +46,6 @@ for Prometheus. /mcp offers the tools in the settings file to agents.
 		RunE: func(cmd *cobra.Command, _ []string) error { return l.Run(cmd.Context(), cmd.ErrOrStderr(), runner.Run) },
 	}
 	l = newLauncher(cmd.Flags(), runner.Defaults())
-	cmd.Flags().BoolVar(&l.IsOwnUserOnly, ownUserFlag, false, "given by tandem local")
-	_ = cmd.Flags().MarkHidden(ownUserFlag) // It fails only if there is no such flag.
 	return cmd
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/node/toolset"
 )
@@ -64,6 +65,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.Direct, "direct", o.Direct, usageOfEmpty(o.Direct, "host:port (TCP) for direct connections between nodes; off sends everything through NATS", "a free port, with keys on the host of --ring, else on 127.0.0.1"))
 	flags.StringVar(&o.StateDir, "state-dir", o.StateDir, "directory for this node alone, where it notes its runs and their ends, so that a restart settles them (default: notes go below ~/.local/state/tandem/nodes)")
 	flags.BoolVar(&o.Insecure, "insecure", o.Insecure, "allow --http, --ring and --direct on network addresses without keys; anyone who can connect may run and cancel everything")
+	cli.AddOtherUsers(flags)
 	flags.TextVar(&o.level, "log-level", slog.LevelInfo, "lowest `level` to log: debug, info, warn or error")
 	flags.BoolVar(&o.child, "child", false, "started by tandem local")
 	_ = flags.MarkHidden("child") // It fails only if there is no such flag.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -218,7 +219,7 @@ func (s *supervised) newNode(i int) *Launcher {
 		n.Fix("lost-after")
 	}
 	n.Notes = runner.Notes{ClusterDir: s.state, IsOff: s.state == ""}
-	n.IsOwnUserOnly = s.isOwnUserOnly
+	_ = n.flags.Set(cli.OtherUsersFlag, strconv.FormatBool(!s.isOwnUserOnly)) // The flag takes both values.
 	n.HasLocalOwners = true
 	n.AwaitsWorkers = true // A short script would interrupt those that still start, which then print a traceback.
 	n.Logger = s.log

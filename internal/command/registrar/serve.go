@@ -79,6 +79,7 @@ at once.`,
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this host; for the API, only the scope of a token decides")
 	AddLinkFlags(cmd, &s.Config)
 	flags.BoolVar(&s.insecure, "insecure", false, "allow addresses other than loopback without keys; anyone who can connect can do everything")
+	cli.AddOtherUsers(flags)
 	cli.AddKeys(cmd.Flags(), &s.Keys)
 	cli.AddCredentials(cmd.Flags(), &s.Credentials)
 	flags.StringVar(&s.readyFile.path, "ready-file", "", "file where the registrar writes its addresses, as JSON, when it is ready, and which it removes when it stops")
@@ -175,6 +176,11 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	}
 	if err := cli.CheckPeers(peersFlag(), s.Join); err != nil {
 		return err
+	}
+	if s.Keys == "" && !s.insecure {
+		if s.OwnUserOnly, err = cli.IsOwnUserOnly(cmd.Flags(), cmd.ErrOrStderr()); err != nil {
+			return err
+		}
 	}
 	return s.readyFile.check()
 }

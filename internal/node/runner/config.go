@@ -173,5 +173,5 @@ func (c *Config) UseServerKeys(dir string) {
 	c.URL = DefaultURL // The node gets the real one with its Uplink.
 	c.Realm = identity.DefaultRealm
 	c.Credentials = ""
-	c.Insecure = false
+	c.Insecure, c.IsOwnUserOnly = false, false
 }

@@ -38,7 +38,7 @@ type Config struct {
 	// Keys is the directory with the cluster's keys. If empty, everyone who can connect may do
 	// everything. If it cannot be used, the error is a [*keys.Error].
 	Keys string
-	// OwnUserOnly refuses the other users of this machine, except root, and all other registrars. It is for a registrar
+	// OwnUserOnly refuses the other users of this machine, except root, and their registrars. It is for a registrar
 	// without Keys on the loopback interface.
 	OwnUserOnly bool
 	// NATSListen is the host:port where the NATS that is started here listens.

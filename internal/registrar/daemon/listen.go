@@ -41,12 +41,7 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 	cfg := broker.Config{
 		Host: host, Port: port, Name: r.cfg.Name,
 		ClusterName: "tandem-" + r.cfg.Realm, ClusterPort: r.cfg.NATSClusterPort, Routes: r.cfg.NATSRoutes, Logger: r.cfg.Logger,
-		Doorman: r.keys.doorman(), TLS: r.keys.tlsFiles().Server(), LinkTLS: r.keys.tlsFiles().Peer(),
-	}
-	if r.cfg.OwnUserOnly {
-		cfg.OwnUserOnly = true
-		// Without a cluster name, the broker opens no port for other NATS servers, which other users could reach.
-		cfg.ClusterName = ""
+		Doorman: r.keys.doorman(), TLS: r.keys.tlsFiles().Server(), LinkTLS: r.keys.tlsFiles().Peer(), OwnUserOnly: r.cfg.OwnUserOnly,
 	}
 	if ip, err := netip.ParseAddr(host); err != nil || !ip.IsLoopback() {
 		cfg.Advertise = r.cfg.Advertise
@@ -62,9 +57,9 @@ func (r *registrar) startBroker(ctx context.Context) (*broker.Broker, error) {
 }
 
 // route returns the address and ID of the embedded NATS server, which this registrar gossips so that others link to it.
-// It returns "" if NATS is external, or if the registrar is private to one OS user and so accepts no links.
+// It returns "" if NATS is external.
 func (r *registrar) route() string {
-	if r.broker == nil || r.cfg.OwnUserOnly {
+	if r.broker == nil {
 		return ""
 	}
 	return routeOf(r.advertised(r.broker.ClusterAddr()), r.broker.ID())

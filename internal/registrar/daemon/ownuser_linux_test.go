@@ -14,12 +14,11 @@ func TestRegistrar_ownUserOnlyLeavesOthersNoPort(t *testing.T) {
 	r, _ := start(t, Config{Name: "r1", OwnUserOnly: true})
 	dial(t, r.NATSURL)
 	testkit.Eventually(t, "it is ready for its own user", func() bool { return isReady(r) })
-	if r.NATSRoute != "" {
-		t.Errorf("other NATS servers can link to %s", r.NATSRoute)
-	}
 	for _, tt := range []struct{ url, send, want string }{
 		{r.HTTPURL, "GET /v1/status HTTP/1.1\r\nHost: localhost\r\n\r\n", "urn:tandem:other-user"},
 		{r.NATSURL, "CONNECT {}\r\n", "Authorization Violation"},
+		{r.NATSRoute, "CONNECT {}\r\n", "Authorization Violation"},
+		{r.NATSRoute, "PING\r\n", "Authorization Violation"},
 	} {
 		_, addr, _ := strings.Cut(tt.url, "://")
 		c := testkit.DialAs(t, testkit.OtherUser, addr)
@@ -31,7 +30,7 @@ func TestRegistrar_ownUserOnlyLeavesOthersNoPort(t *testing.T) {
 }
 
 // A registrar that has joined could have the NATS of the first link to its own.
-func TestRegistrar_ownUserOnlyTakesNoSecondRegistrar(t *testing.T) {
+func TestRegistrar_ownUserOnlyTakesNoRegistrarWithoutItsKey(t *testing.T) {
 	t.Parallel()
 	first, _ := start(t, Config{Name: "r1", OwnUserOnly: true})
 	second := startParts(t, Config{Name: "r2", Gossip: anyPort, Join: []string{first.GossipAddr}})
@@ -41,4 +40,11 @@ func TestRegistrar_ownUserOnlyTakesNoSecondRegistrar(t *testing.T) {
 	if members := second.discovery.Status().Members; len(members) != 1 {
 		t.Errorf("the members are %v, want only r2", members)
 	}
+}
+
+func TestRegistrar_ownUserOnlyLinksToTheOthersOfItsUser(t *testing.T) {
+	t.Parallel()
+	first := startParts(t, Config{Name: "r1", Gossip: anyPort, OwnUserOnly: true})
+	second := startParts(t, Config{Name: "r2", Gossip: anyPort, Join: []string{first.discovery.GossipAddr()}, OwnUserOnly: true})
+	testkit.Eventually(t, "their brokers are linked", func() bool { return second.broker.IsLinked(first.broker.ID()) })
 }

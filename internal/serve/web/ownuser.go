@@ -58,7 +58,7 @@ func refuseOthers(h http.Handler) http.Handler {
 		_ = control.SetReadDeadline(time.Now().Add(BodyTimeout))
 		_ = control.SetWriteDeadline(time.Now().Add(WriteTimeout))
 		w.Header().Set("Connection", "close")
-		Problemf(http.StatusForbidden, "other-user", "this local cluster serves only the user who has started it: %v", why).
+		Problemf(http.StatusForbidden, "other-user", "this cluster has no keys, and serves only the user who has started it: %v", why).
 			WithHint("start your own with: tandem local; or have its user start it with --allow-other-users, or with TANDEM_ALLOW_OTHER_USERS=true").
 			Before(r.Method).Write(w)
 	})
