@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/logins"
@@ -29,7 +30,7 @@ func findLogin(cfg Config) (login logins.Cluster, err error) {
 	if err != nil {
 		return login, err
 	}
-	if url := strings.TrimSpace(cmp.Or(cfg.URL, os.Getenv("TANDEM_GATEWAY"))); url != "" {
+	if url := usertext.Clean(cmp.Or(cfg.URL, os.Getenv("TANDEM_GATEWAY"))); url != "" {
 		return logins.Cluster{Gateway: completeURL(url, token), Token: token}, nil
 	}
 	if login, err = savedLogin(); err != nil {
@@ -38,7 +39,7 @@ func findLogin(cfg Config) (login logins.Cluster, err error) {
 	if token == "" && login.Token != "" && os.Getenv(grant.EnvNoLogin) != "" {
 		return login, usererr.Errorf(usererr.Permission, "give its pool a TANDEM_TOKEN in env", "a job does not act with a login that is saved on its machine")
 	}
-	login.Token = cmp.Or(token, strings.TrimSpace(login.Token))
+	login.Token = cmp.Or(token, usertext.Clean(login.Token))
 	return login, nil
 }
 
@@ -46,16 +47,16 @@ func findLogin(cfg Config) (login logins.Cluster, err error) {
 func jobLogin(cfg Config) (_ logins.Cluster, ok bool) {
 	job := logins.Cluster{Gateway: os.Getenv(grant.EnvGateway), Token: os.Getenv(grant.EnvToken)}
 	other := cfg.URL + cfg.Token
-	if use := os.Getenv("TANDEM_USE"); use != "job" {
-		other += use + os.Getenv("TANDEM_GATEWAY") + os.Getenv("TANDEM_TOKEN") + os.Getenv("TANDEM_TOKEN_FILE")
+	if use := usertext.Env("TANDEM_USE"); use != "job" {
+		other += use + usertext.Env("TANDEM_GATEWAY") + usertext.Env("TANDEM_TOKEN") + usertext.Env("TANDEM_TOKEN_FILE")
 	}
 	return job, job.Gateway != "" && job.Token != "" && other == ""
 }
 
 // findToken returns the token of cfg or of the environment, or "".
 func findToken(cfg Config) (token string, err error) {
-	token = strings.TrimSpace(cmp.Or(cfg.Token, os.Getenv("TANDEM_TOKEN")))
-	switch file, dir := os.Getenv("TANDEM_TOKEN_FILE"), os.Getenv(keysVar); {
+	token = usertext.Clean(cmp.Or(cfg.Token, os.Getenv("TANDEM_TOKEN")))
+	switch file, dir := usertext.Env("TANDEM_TOKEN_FILE"), usertext.Env(keysVar); {
 	case strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }):
 		err = errors.New("it has a space or another character that no token has")
 	case token == "" && file != "":
@@ -86,10 +87,10 @@ func completeURL(url, token string) string {
 // savedLogin returns the cluster that $TANDEM_USE names, or else the local one, or else the current one.
 func savedLogin() (login logins.Cluster, err error) {
 	const hint = "set Config.URL or $TANDEM_GATEWAY"
-	if os.Getenv("TANDEM_CLUSTER") != "" { // What is saved may be another cluster.
+	if usertext.Env("TANDEM_CLUSTER") != "" { // What is saved may be another cluster.
 		return login, usererr.Errorf(usererr.Unreachable, hint, "$TANDEM_CLUSTER names a cluster for nodes, but a client needs a URL")
 	}
-	name := os.Getenv("TANDEM_USE")
+	name := usertext.Env("TANDEM_USE")
 	if name == logins.LocalName && os.Getenv(grant.EnvNoLogin) != "" { // A pool has set it for clients of earlier releases.
 		name = ""
 	}
@@ -102,7 +103,7 @@ func savedLogin() (login logins.Cluster, err error) {
 	if err != nil {
 		return login, err
 	}
-	if os.Getenv(keysVar) == "" { // The token in the keys must not go to a cluster that the user has not named.
+	if usertext.Env(keysVar) == "" { // The token in the keys must not go to a cluster that the user has not named.
 		name = cmp.Or(name, all.Current)
 	}
 	if name == "" || name == logins.LocalName {
@@ -122,7 +123,7 @@ func trustFor(login *logins.Cluster, hosts []string) (*tls.Config, error) {
 	if pin, hasPin := keys.PinIn(login.Token); hasPin {
 		return logins.TrustPinned(pin, hosts, nil), nil
 	}
-	files, err := keys.OpenTLS(os.Getenv(keysVar))
+	files, err := keys.OpenTLS(usertext.Env(keysVar))
 	if err != nil {
 		return nil, usererr.ExplainKeys(err)
 	}

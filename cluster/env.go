@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/user/nodeenv"
@@ -36,11 +36,11 @@ import (
 // program sets Join, Peer or Bus, nothing of the cluster that was found is used.
 func FromEnv() Config {
 	s, badLimits := nodeenv.Read()
-	token, badToken := nodeenv.Secret("TANDEM_JOIN_TOKEN")
+	token, badToken := nodeenv.JoinToken()
 	c := Config{
-		Name: s.Name, Owner: s.Owner, Join: os.Getenv("TANDEM_CLUSTER"), Token: token, StateDir: os.Getenv("TANDEM_STATE_DIR"),
-		Keys: os.Getenv("TANDEM_KEYS"), Credentials: os.Getenv("TANDEM_NATS_CREDS"), Realm: os.Getenv("TANDEM_REALM"),
-		Ring: os.Getenv("TANDEM_RING"), Direct: os.Getenv("TANDEM_DIRECT"),
+		Name: s.Name, Owner: s.Owner, Join: usertext.Env("TANDEM_CLUSTER"), Token: token, StateDir: usertext.EnvDir("TANDEM_STATE_DIR"),
+		Keys: usertext.Env("TANDEM_KEYS"), Credentials: usertext.Env("TANDEM_NATS_CREDS"), Realm: usertext.Env("TANDEM_REALM"),
+		Ring: usertext.Env("TANDEM_RING"), Direct: usertext.Env("TANDEM_DIRECT"),
 		CancelGrace: s.CancelGrace, LinkTimeout: s.LinkTimeout, MaxTasks: s.MaxTasks, MaxMessage: s.MaxMessage,
 	}
 	if s.Buffer > 0 {

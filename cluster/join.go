@@ -22,7 +22,7 @@ const joinTimeout = 30 * time.Second
 
 // joinsServer reports whether Join is the address of a server, and not that of NATS.
 func (c Config) joinsServer() bool {
-	return c.Token != "" || strings.HasPrefix(strings.TrimSpace(c.Join), "https://")
+	return c.Token != "" || strings.HasPrefix(c.Join, "https://")
 }
 
 // checkServer returns an error if c joins a server, and has settings that do not fit that.

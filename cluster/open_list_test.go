@@ -173,9 +173,10 @@ var excepted = map[string][]string{
 	"internal/actor/stacks/stacks.go":     {"imports runtime/pprof"},                          // Where abandoned tasks are (J-22, J-28).
 
 	// A program asks for these with FromEnv.
-	"cluster/env.go":                     {"os.Getenv"},
+	"cluster/env.go":                     {"usertext.Env"},
+	"internal/base/usertext/usertext.go": {"os.Getenv"},
 	"internal/user/logins/file.go":       {"os.Getenv"},
-	"internal/user/nodeenv/nodeenv.go":   {"os.Getenv"},
+	"internal/user/nodeenv/nodeenv.go":   {"usertext.Env"},
 	"internal/enroll/membership/dirs.go": {"os.Getenv"},
 	// Only the worker processes of a pool get here.
 	"worker/endpoint.go": {"os.Getenv"},
@@ -185,7 +186,7 @@ var excepted = map[string][]string{
 // forbidden are what stops a program, or talks to a terminal: none of them is
 // for a library.
 var forbidden = []string{
-	"runtime.Breakpoint", "os.Stdin", "os.Stdout", "os.Stderr", "os.Exit", "os.Getenv", "log.Fatal", "log.Fatalf", "log.Fatalln", "log.Print",
+	"runtime.Breakpoint", "os.Stdin", "os.Stdout", "os.Stderr", "os.Exit", "os.Getenv", "usertext.Env", "log.Fatal", "log.Fatalf", "log.Fatalln", "log.Print",
 	"log.Printf", "log.Println", "log.Panic", "log.Panicf", "fmt.Print", "fmt.Printf", "fmt.Println", "fmt.Scan", "fmt.Scanf", "fmt.Scanln", "print", "println",
 }
 

@@ -8,13 +8,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/node/program"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	nodeserver "github.com/tandem-actors/tandem/internal/node/server"
@@ -80,6 +80,7 @@ type Config struct {
 	isStateTemporary       bool
 	envNode                *runner.Config // the settings that Node has no fields for; nil without FromEnv
 	databaseFile           string         // has the URL in Database, and is read again when the password changes
+	secretAsGiven          string         // Secret before it was cleaned, which may be what has sealed the keys
 	err                    error          // of FromEnv
 
 	_ [0]func()
@@ -105,11 +106,11 @@ type Config struct {
 // If TANDEM_CLUSTER is set, as under the Helm chart, the cluster has its servers already. The Config then has only Node,
 // which is that of cluster.FromEnv, and Main embeds no server.
 func FromEnv() Config {
-	if getenv("TANDEM_CLUSTER") != "" {
+	if usertext.Env("TANDEM_CLUSTER") != "" {
 		return Config{Node: cluster.FromEnv()}
 	}
 	s, badLimits := nodeenv.Read()
-	token, badToken := nodeenv.Secret("TANDEM_JOIN_TOKEN")
+	token, badToken := nodeenv.JoinToken()
 	shared, badSecret := nodeenv.Secret("TANDEM_SECRET")
 	database, badDatabase := nodeenv.Secret("TANDEM_DATABASE")
 	peers, voters, badVoters := nodeserver.PeersFromEnv()
@@ -117,20 +118,21 @@ func FromEnv() Config {
 		voters, badVoters = 0, nil
 	}
 	c := Config{
-		Dir: cmp.Or(getenv("TANDEM_STATE_DIR"), defaultDir), Listen: getenv("TANDEM_LISTEN"), Advertise: getenv("TANDEM_ADVERTISE"),
-		Join: getenv("TANDEM_JOIN"), Token: token, Secret: shared, Peers: peers, Voters: voters, Database: database,
+		Dir: cmp.Or(usertext.EnvDir("TANDEM_STATE_DIR"), defaultDir), Listen: usertext.Env("TANDEM_LISTEN"), Advertise: usertext.Env("TANDEM_ADVERTISE"),
+		Join: usertext.Env("TANDEM_JOIN"), Token: token, Peers: peers, Voters: voters,
+		Secret: usertext.Clean(shared), secretAsGiven: shared, Database: usertext.Clean(database),
 		Node: cluster.Config{
-			Name: s.Name, Owner: s.Owner, Direct: getenv("TANDEM_DIRECT"),
+			Name: s.Name, Owner: s.Owner, Direct: usertext.Env("TANDEM_DIRECT"),
 			CancelGrace: s.CancelGrace, LinkTimeout: s.LinkTimeout, MaxTasks: s.MaxTasks, MaxMessage: s.MaxMessage,
 		},
-		dashboardURL: getenv("TANDEM_DASHBOARD_URL"), traceURL: getenv("TANDEM_TRACE_URL"),
+		dashboardURL: usertext.Env("TANDEM_DASHBOARD_URL"), traceURL: usertext.Env("TANDEM_TRACE_URL"),
 		err: errors.Join(badLimits, badToken, badSecret, badDatabase, badVoters),
 	}
 	if s.Buffer > 0 {
 		c.Node.Buffer = cluster.Buffer{Size: s.Buffer, Overrun: cluster.OverrunAdapts}
 	}
-	if getenv("TANDEM_DATABASE") == "" {
-		c.databaseFile = os.Getenv("TANDEM_DATABASE_FILE")
+	if usertext.Env("TANDEM_DATABASE") == "" {
+		c.databaseFile = usertext.Env("TANDEM_DATABASE_FILE")
 	}
 	if err := c.readServerEnv(); err != nil {
 		c.err = errors.Join(c.err, fmt.Errorf("%w: %w", cluster.ErrMisuse, err))
@@ -140,7 +142,7 @@ func FromEnv() Config {
 
 // readServerEnv reads the variables for the queue, the gateway and runs.
 func (c *Config) readServerEnv() error {
-	node, badNode := program.NodeFromEnv(os.Getenv, true)
+	node, badNode := program.NodeFromEnv(usertext.Env, true)
 	c.envNode = &node
 	var r daemon.Config
 	if err := daemon.ReadQueueEnv(&r); err != nil {
@@ -157,14 +159,22 @@ func (c *Config) nodeForStart() runner.Config {
 	if c.envNode == nil {
 		return program.Configure(program.Defaults(true), node)
 	}
-	program.WarnOfIgnored(node.Logger, os.Getenv, true)
+	program.WarnOfIgnored(node.Logger, usertext.Env, true)
 	return program.Configure(*c.envNode, node)
 }
 
-func getenv(name string) string { return strings.TrimSpace(os.Getenv(name)) }
+// clean removes from the texts of c what a file or a variable has added to them.
+func (c *Config) clean() {
+	if usertext.Clean(c.secretAsGiven) != c.Secret { // The program has set it.
+		c.secretAsGiven = c.Secret
+	}
+	for _, text := range []*string{&c.Listen, &c.Advertise, &c.Join, &c.Token, &c.Secret, &c.Peers, &c.Database} {
+		*text = usertext.Clean(*text)
+	}
+}
 
 // isStateless reports whether c is that of a copy without state.
-func (c *Config) isStateless() bool { return strings.TrimSpace(c.Secret) != "" && c.Database != "" }
+func (c *Config) isStateless() bool { return c.Secret != "" && c.Database != "" }
 
 // portsDir returns the directory that keeps the ports, or "". A copy without state uses those from before its move, because
 // its machines look for it there.
@@ -231,7 +241,7 @@ func (c *Config) database() (*postgres.Address, error) {
 		return nil, fmt.Errorf("%w: Database: %w", cluster.ErrMisuse, err)
 	}
 	if info, err := os.Stat(c.databaseFile); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
-		address.Reread = func() (string, error) { return postgres.ReadURL(c.databaseFile) }
+		address.Reread = func() (string, error) { return usertext.ReadFile(c.databaseFile) }
 	}
 	return address, nil
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"strings"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
@@ -37,6 +36,7 @@ func Main(cfg Config, setup func(ctx context.Context, node *cluster.Node) error)
 // runMain runs the node of [Main], with or without a server.
 func (c *Config) runMain(ctx context.Context, node runner.Config) error {
 	if c.Node.Join == "" {
+		c.clean()
 		s := new(Server)
 		return program.Explain(s.run(ctx, *c, node, func() error { return s.printBanner(ctx, os.Stdout, c) }))
 	}
@@ -74,7 +74,7 @@ func (s *Server) printBanner(ctx context.Context, w io.Writer, c *Config) error 
   tandem token login admin --scope admin --state-dir %[1]s
 
 `, dir)
-	if strings.TrimSpace(c.Secret) != "" {
+	if c.Secret != "" {
 		tokens = fmt.Sprintf("To log in, with the secret in $TANDEM_SECRET:\n\n  tandem login %s\n\n", usererr.Quote(s.URL()))
 	} else if len(ledger.Tokens) == 0 && logging.MayShowSecrets(w) {
 		if tokens, err = s.firstTokens(context.WithoutCancel(ctx)); err != nil { // A signal must not leave some unprinted.

@@ -129,7 +129,7 @@ func (c *Config) settings(p *ports) (cfg nodeserver.Config, err error) {
 	if c.Listen != "" {
 		cfg.DefaultName = fmt.Sprint(cmp.Or(enroll.HostName(), "server"), "-", p.API)
 	}
-	if cfg.Secret, err = secret.Parse(c.Secret); err != nil {
+	if cfg.Secret, err = secret.Parse(c.secretAsGiven); err != nil {
 		return cfg, fmt.Errorf("%w: Secret: %w; %s", cluster.ErrMisuse, err, secret.Hint)
 	}
 	r.Database, err = c.database()

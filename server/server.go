@@ -62,6 +62,7 @@ type Server struct {
 // The error matches [cluster.ErrMisuse] for a mistake in cfg, [cluster.ErrDenied] for a refused token, and
 // [cluster.ErrUnreachable] if the other servers do not answer.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
+	cfg.clean()
 	life, stop := context.WithCancel(context.Background())
 	s := &Server{stop: stop}
 	isReady := make(chan struct{})

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // A Login proves to the brokers of a cluster who connects. Its methods may be called at the same
@@ -47,7 +50,7 @@ func (c DialConfig) credentials(options ...nats.Option) []nats.Option {
 	}
 	switch {
 	case c.Credentials != "":
-		return append(options, nats.UserCredentials(c.Credentials))
+		return append(options, credentialsIn(c.Credentials))
 	case c.Login == nil || c.hasUser():
 		return options
 	}
@@ -63,6 +66,35 @@ func (c DialConfig) credentials(options ...nats.Option) []nats.Option {
 			return signature, nil
 		}),
 	)
+}
+
+// credentialsIn logs in with the file at path, which it reads again for each connection. The option of nats.go for a file
+// takes no UTF-16.
+func credentialsIn(path string) nats.Option {
+	path = os.ExpandEnv(path) // As the tools of NATS do.
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(path, "~") {
+		path = filepath.Join(home, path[1:])
+	}
+	read := func() (o nats.Options, err error) {
+		data, err := os.ReadFile(path)
+		if err == nil {
+			err = nats.UserCredentialBytes([]byte(usertext.Decode(data)))(&o)
+		}
+		return o, err
+	}
+	return nats.UserJWT(func() (string, error) {
+		o, err := read()
+		if err != nil {
+			return "", err
+		}
+		return o.UserJWT()
+	}, func(nonce []byte) ([]byte, error) {
+		o, err := read()
+		if err != nil {
+			return nil, err
+		}
+		return o.SignatureCB(nonce)
+	})
 }
 
 // hasUser reports whether the URL names a user.

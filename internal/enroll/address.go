@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // This file parses the address of a server: host:port, and then the path if a proxy serves it below one.
@@ -32,7 +33,7 @@ func ParseAddress(text string) (string, error) {
 // ParseAddresses returns the result of [ParseAddress], and a second address if text has neither a port nor a path. That
 // is host:443 for a URL. Otherwise it is the bare host, at which [ClientAt] tries the port 443 as a guess.
 func ParseAddresses(text string) ([]string, error) {
-	text, isURL := strings.CutPrefix(strings.TrimSpace(text), "https://")
+	text, isURL := strings.CutPrefix(usertext.Clean(text), "https://")
 	text, path := cutPath(strings.TrimRight(text, "/"))
 	host, port, err := net.SplitHostPort(text)
 	hasPort := err == nil

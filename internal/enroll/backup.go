@@ -28,9 +28,9 @@ func (s *State) Export() (map[string][]byte, error) {
 	}
 	files := make(map[string][]byte)
 	for _, name := range backedUp {
-		text, err := readFile(s.dir, name, asText)
+		data, err := readFile(s.dir, name, asBytes)
 		if err == nil {
-			files[name] = []byte(text)
+			files[name] = data
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 const (
@@ -42,7 +43,7 @@ func newKey() ([]byte, error) {
 }
 
 func parseKey(text []byte) (crypto.Signer, error) {
-	block, _ := pem.Decode(text)
+	block, _ := pem.Decode([]byte(usertext.Decode(text)))
 	if block == nil {
 		return nil, errors.New("it holds no key")
 	}
@@ -60,7 +61,7 @@ func encodeCertificate(der []byte) []byte {
 
 // parseCertificate returns the first certificate in text.
 func parseCertificate(text []byte) (*x509.Certificate, error) {
-	block, _ := pem.Decode(text)
+	block, _ := pem.Decode([]byte(usertext.Decode(text)))
 	if block == nil {
 		return nil, errors.New("it holds no certificate")
 	}
@@ -70,7 +71,7 @@ func parseCertificate(text []byte) (*x509.Certificate, error) {
 // firstCertificate returns the first certificate in a third party's file, which may begin with a key, or be in DER. It
 // returns nil if there is none.
 func firstCertificate(data []byte) *x509.Certificate {
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode([]byte(usertext.Decode(data))); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
 			return cert
 		}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -53,7 +54,9 @@ func readFile[T any](dir, name string, parse func([]byte) (T, error)) (v T, err 
 	return v, nil
 }
 
-func asText(data []byte) (string, error) { return string(data), nil }
+func asText(data []byte) (string, error) { return usertext.Decode(data), nil }
+
+func asBytes(data []byte) ([]byte, error) { return data, nil }
 
 // writeFile replaces a file in dir, so that only the owner of dir can read it. It leaves a file alone that has
 // this content, so that a restart needs no room on the disk.

@@ -60,11 +60,11 @@ func (s *State) Renew(host string, now time.Time) (isRenewed bool, err error) {
 // ownCertificate returns the certificate of the server, or nil if that is missing or damaged. One from another authority
 // is an error.
 func (s *State) ownCertificate() (*x509.Certificate, error) {
-	text, err := readFile(s.dir, certFile, asText)
+	data, err := readFile(s.dir, certFile, asBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	cert := firstCertificate([]byte(text))
+	cert := firstCertificate(data)
 	if cert == nil || cert.CheckSignatureFrom(s.authority.cert) == nil {
 		return cert, err
 	}

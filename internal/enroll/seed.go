@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -55,7 +57,7 @@ func readSeed(seed string) (*Grant, *x509.Certificate, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	pair, err := tls.LoadX509KeyPair(filepath.Join(seed, caFile), filepath.Join(seed, caKeyFile)) // It takes a key in any usual form.
+	pair, err := loadAuthority(seed)
 	if err == nil && !pair.Leaf.IsCA {
 		err = errors.New("ca.crt is not the certificate of an authority")
 	}
@@ -71,6 +73,16 @@ func readSeed(seed string) (*Grant, *x509.Certificate, error) {
 		NodeKey: files[keys.Node], RegistrarKey: files[keys.Registrar], Ledger: &Ledger{Version: formatVersion},
 		AuthorityKey: string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})),
 	}, pair.Leaf, nil
+}
+
+// loadAuthority returns the authority in dir, whose key may have any usual form.
+func loadAuthority(dir string) (tls.Certificate, error) {
+	cert, badCert := os.ReadFile(filepath.Join(dir, caFile))
+	key, badKey := os.ReadFile(filepath.Join(dir, caKeyFile))
+	if err := cmp.Or(badCert, badKey); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair([]byte(usertext.Decode(cert)), []byte(usertext.Decode(key)))
 }
 
 // readSeedKeys returns the files of seed that may change, if all of them can be used.
@@ -89,7 +101,7 @@ func readSeedKeys(seed string) (map[string]string, error) {
 		if err != nil {
 			return nil, &keys.Error{Path: seed, Err: err, Hint: hintSeed}
 		}
-		files[name] = string(text)
+		files[name] = usertext.Decode(text)
 	}
 	return files, nil
 }

@@ -4,7 +4,7 @@ import { type Frame, FrameParser } from "./frames.js";
 import { latin1, parse } from "./json.js";
 import { Outage, type Pause } from "./outage.js";
 import { findParent } from "./parent.js";
-import { isBrowser } from "./platform.js";
+import { clean, isBrowser } from "./platform.js";
 import type { Route, Server } from "./route.js";
 import { Search } from "./search.js";
 import { encode } from "./streams.js";
@@ -260,7 +260,7 @@ export class Gateway {
     if (now >= deadline) throw notBegun("its time was up before the request could be sent");
     const sent = new Headers(this.#route.options.headers);
     const hasGivenToken = given !== undefined || sent.has("Authorization");
-    const secret = (hasGivenToken ? given : this.#route.tokens.saved())?.trim();
+    const secret = clean((hasGivenToken ? given : this.#route.tokens.saved()) ?? "");
     const all = {
       "Authorization": secret && `Bearer ${secret}`,
       "X-Tandem-For": this.#user,

@@ -1,7 +1,7 @@
 // Finds a cluster in the files that `tandem local` and `tandem login` write. They have tokens: no error quotes them.
 
 import { Learned } from "./learned.js";
-import { builtin, hasBuiltins, isBrowser, variable } from "./platform.js";
+import { builtin, clean, decodeFile, hasBuiltins, isBrowser, variable } from "./platform.js";
 
 /** The gateway of a client. */
 export interface Choice {
@@ -98,7 +98,7 @@ export function namesCluster(): boolean {
 }
 
 function baseURL(address: string | URL | undefined): URL {
-  let text = address?.toString().trim() ?? (isBrowser ? "/" : "");
+  let text = clean(address?.toString() ?? (isBrowser ? "/" : ""));
   if (!text) throw new TypeError(noGateway);
   if (isBrowser && text.startsWith("/")) text = location.origin + text;
   if (!text.includes("://")) text = "http://" + text;
@@ -216,7 +216,7 @@ function read(name: string): { file: string; content?: Fields } {
   if (!path.isAbsolute(file)) return { file }; // The user has no home.
   let data: string;
   try {
-    data = builtin("node:fs").readFileSync(file, "utf8").replace(/^\uFEFF/, ""); // Editors on Windows add this.
+    data = decodeFile(builtin("node:fs").readFileSync(file));
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     if (code === "ENOENT" || code === "ENOTDIR") return { file };

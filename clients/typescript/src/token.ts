@@ -2,7 +2,7 @@
 
 import { Denied } from "./errors.js";
 import { findParent } from "./parent.js";
-import { builtin, hasBuiltins, variable } from "./platform.js";
+import { builtin, decodeFile, hasBuiltins, rawVariable, variable } from "./platform.js";
 import { namesCluster, type Saved } from "./saved.js";
 
 type Option = string | (() => string | Promise<string>);
@@ -29,7 +29,7 @@ export class Tokens {
     const option = this.#option;
     if (option !== undefined) return typeof option === "string" ? option : option();
     if (this.#saved && namesCluster()) return undefined; // The option use overrides that cluster, and so its token.
-    const [token, path] = [variable("TANDEM_TOKEN"), variable("TANDEM_TOKEN_FILE")];
+    const [token, path] = [rawVariable("TANDEM_TOKEN"), variable("TANDEM_TOKEN_FILE")];
     if (token || !path || !hasBuiltins) return token;
     try {
       this.#fromFile = readToken(path);
@@ -53,19 +53,12 @@ export class Tokens {
 function readToken(path: string): string {
   const data = builtin("node:fs").readFileSync(path);
   // A token may begin with #, but has 16 characters at least.
-  const text = decodeFile(data).replace(/^\s*#.*|[ \t]#(?!\S{15}).*/gm, "").trim();
+  const text = decodeFile(data).replace(/[\uFEFF\u200B]/g, " ").replaceAll("\x1a", " ")
+    .replace(/^\s*#.*|[ \t]#(?!\S{15}).*/gm, "").trim();
   // The token stands alone, or between its scopes and its expiry, as in the file tokens.
   const token = /^(?:[a-z, ]+?[ \t]+)?(\S+)(?:[ \t]+expires=\S+)?$/.exec(text)?.[1];
   if (!token) throw new Error(`${path} must hold exactly one token`);
   return token;
-}
-
-/** Returns the text of a file, with spaces for invisible characters. PowerShell writes UTF-16. */
-function decodeFile(data: Buffer): string {
-  const isEven = data.length % 2 === 0;
-  if (isEven && (data[0] === 0xfe || data[0] === 0)) data.swap16();
-  const text = data.toString(data[0] === 0xff || (isEven && data[1] === 0) ? "utf16le" : "utf8");
-  return text.replace(/[\uFEFF\u200B]/g, " ").replaceAll("\x1a", " ");
 }
 
 export const tooLate = "a job can call others only while it runs; for work that outlasts it, start a run";

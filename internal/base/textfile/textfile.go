@@ -2,6 +2,9 @@
 package textfile
 
 import (
+	"bytes"
+	"io"
+
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
@@ -13,4 +16,20 @@ import (
 func Decode(data []byte) string {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	return string(must.Get(text, err))
+}
+
+// NewReader is [Decode] for a stream.
+func NewReader(r io.Reader) io.Reader {
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
+}
+
+// EncodeLike returns text in the encoding that the byte order mark of file names, so that it can be appended to that file.
+func EncodeLike(file []byte, text string) []byte {
+	for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
+		encoder := unicode.UTF16(order, unicode.IgnoreBOM).NewEncoder()
+		if bytes.HasPrefix(file, must.Get(encoder.Bytes([]byte("\uFEFF")))) {
+			return must.Get(encoder.Bytes([]byte(text)))
+		}
+	}
+	return []byte(text)
 }

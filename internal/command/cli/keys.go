@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/logins"
@@ -27,12 +28,12 @@ const (
 
 // AddKeys adds a flag for the directory with the cluster's keys.
 func AddKeys(flags *pflag.FlagSet, dir *string) {
-	flags.StringVar(dir, "keys", os.Getenv(envKeys), "directory with the cluster's keys, see \"tandem keys\"; also $"+envKeys+" (default: none)")
+	flags.StringVar(dir, "keys", usertext.Env(envKeys), "directory with the cluster's keys, see \"tandem keys\"; also $"+envKeys+" (default: none)")
 }
 
 // AddCredentials adds a flag for the credentials of an external NATS server.
 func AddCredentials(flags *pflag.FlagSet, file *string) {
-	flags.StringVar(file, "nats-creds", os.Getenv(envCredentials), "credentials file for a NATS that is not the cluster's own; also $"+envCredentials+" (default: none)")
+	flags.StringVar(file, "nats-creds", usertext.Env(envCredentials), "credentials file for a NATS that is not the cluster's own; also $"+envCredentials+" (default: none)")
 }
 
 // A Bearer holds the flags that say which token a client sends to HTTP servers, and which
@@ -176,14 +177,14 @@ func AddToken(cmd *cobra.Command) *Bearer {
 
 // AddTokenFile adds --token-file to a command that already has the flag of [AddKeys].
 func AddTokenFile(cmd *cobra.Command, dir *string) *Bearer {
-	b := &Bearer{keys: dir, flags: cmd.Flags(), file: os.Getenv(envToken)}
+	b := &Bearer{keys: dir, flags: cmd.Flags(), file: usertext.Env(envToken)}
 	cmd.Flags().Var(tokenFile{b}, "token-file", "file with a token for HTTP; also $"+envToken+", or the token itself in $"+envTokenText+" (default: the file tokens of --keys)")
 	return b
 }
 
 // token returns the token to send, or "" if there is none.
 func (b *Bearer) token() (string, error) {
-	if token := strings.TrimSpace(os.Getenv(envTokenText)); token != "" && b.flags != nil && !b.flags.Changed("token-file") {
+	if token := usertext.Env(envTokenText); token != "" && b.flags != nil && !b.flags.Changed("token-file") {
 		if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 			return "", Errorf(Permission, "set it to the token alone, like alice~…; a file goes into $"+envToken, "$%s is not a token", envTokenText)
 		}

@@ -6,12 +6,13 @@ import (
 	"os/user"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // Me returns the name of the person who runs this command: $TANDEM_AS, the user who invoked sudo, or the current
 // user.
 func Me() string {
-	if name := os.Getenv("TANDEM_AS"); name != "" { // The caller validates this name and reports the error.
+	if name := usertext.Env("TANDEM_AS"); name != "" { // The caller validates this name and reports the error.
 		return name
 	}
 	for _, key := range []string{"SUDO_USER", "USER", "LOGNAME"} {

@@ -3,12 +3,12 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"runtime"
 	"strconv"
 
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/process/peeruser"
 )
 
@@ -29,7 +29,7 @@ func IsOwnUserOnly(flags *pflag.FlagSet, w io.Writer) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if text := os.Getenv(otherUsersVar); text != "" && !flags.Changed(OtherUsersFlag) {
+	if text := usertext.Env(otherUsersVar); text != "" && !flags.Changed(OtherUsersFlag) {
 		if allowsOthers, err = strconv.ParseBool(text); err != nil {
 			return false, Errorf(Usage, "set it to true or false", "$%s is %q", otherUsersVar, text)
 		}

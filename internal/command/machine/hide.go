@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
@@ -49,7 +50,7 @@ func addHide(cmd *cobra.Command, tokens *tokenFlags) *hideFlag {
 // inheriting CAP_SYS_ADMIN.
 func (f *hideFlag) read(cmd *cobra.Command, _ []string) (err error) {
 	process.WithholdAdmin() // The unit grants it to every machine, and no job may get it.
-	text := os.Getenv(hideVar)
+	text := usertext.Env(hideVar)
 	if f.isGiven = cmd.Flags().Changed(hideFlagName); f.isGiven || text == "" {
 		return nil
 	}
@@ -114,7 +115,7 @@ func (f *hideFlag) otherSecrets(own string) []string {
 	if os.Geteuid() == 0 { // The jobs of other users cannot enter it.
 		paths = append(paths, server.ScratchRootOf(serverUnitUser))
 	}
-	given := cmp.Or(f.tokens.file, os.Getenv(f.tokens.variable+"_FILE"))
+	given := cmp.Or(f.tokens.file, usertext.Env(f.tokens.variable+"_FILE"))
 	if file, err := filepath.EvalSymlinks(given); err == nil && given != "" { // A name like /dev/stdin may lead to no path.
 		paths = append(paths, file)
 	}

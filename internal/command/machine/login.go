@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/command/saved"
@@ -223,7 +224,7 @@ func (l *login) atGateway(_ context.Context, url, token string) (name string, c 
 		if err != nil {
 			return "", c, cli.Errorf(cli.Usage, "give the file ca.crt from the cluster's keys", "--ca: %w", err)
 		}
-		c.CA = string(text)
+		c.CA = usertext.Decode(text)
 	}
 	return name, c, nil
 }

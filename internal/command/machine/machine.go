@@ -3,11 +3,11 @@
 package machine
 
 import (
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 )
@@ -24,7 +24,7 @@ type stateFlag struct{ role, value string }
 
 func addState(cmd *cobra.Command, role string) *stateFlag {
 	f := &stateFlag{role: role}
-	cmd.Flags().StringVar(&f.value, "state-dir", os.Getenv(stateVar), "`directory` with this machine's keys and state; also $"+stateVar+" (default: ~/.local/state/tandem/"+role+")")
+	cmd.Flags().StringVar(&f.value, "state-dir", usertext.EnvDir(stateVar), "`directory` with this machine's keys and state; also $"+stateVar+" (default: ~/.local/state/tandem/"+role+")")
 	return f
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/textfile"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
@@ -34,7 +36,7 @@ func addToken(cmd *cobra.Command, variable string) *tokenFlags {
 // read returns the token, or "" if there is none. It removes the token from the environment and from the arguments of
 // this process, so that no job finds it.
 func (f *tokenFlags) read(cmd *cobra.Command) (string, error) {
-	inVariable := strings.TrimSpace(os.Getenv(f.variable))
+	inVariable := usertext.Env(f.variable)
 	if err := os.Unsetenv(f.variable); err != nil {
 		return "", err
 	}
@@ -42,19 +44,19 @@ func (f *tokenFlags) read(cmd *cobra.Command) (string, error) {
 	case f.text != "" && f.file != "":
 		return "", cli.Errorf(cli.Usage, "leave out one of them", "both --token and --token-file")
 	case f.text != "":
-		token := strings.Clone(strings.TrimSpace(f.text))
+		token := strings.Clone(usertext.Clean(f.text))
 		hideArgument(os.Args, token)
 		return token, nil
 	case f.file == "-":
-		lines := bufio.NewScanner(cmd.InOrStdin())
+		lines := bufio.NewScanner(textfile.NewReader(cmd.InOrStdin()))
 		lines.Scan()
-		return strings.TrimSpace(lines.Text()), lines.Err()
+		return usertext.Clean(lines.Text()), lines.Err()
 	case f.file != "":
 		return readTokenFile(f.file)
 	case inVariable != "":
 		return inVariable, nil
-	case os.Getenv(f.variable+"_FILE") != "":
-		return readTokenFile(os.Getenv(f.variable + "_FILE"))
+	case usertext.Env(f.variable+"_FILE") != "":
+		return readTokenFile(usertext.Env(f.variable + "_FILE"))
 	}
 	return "", nil
 }
@@ -63,7 +65,7 @@ func (f *tokenFlags) read(cmd *cobra.Command) (string, error) {
 // the list of processes shows.
 func hideArgument(args []string, token string) {
 	for _, arg := range args {
-		if before, ok := strings.CutSuffix(strings.TrimSpace(arg), token); ok && (before == "" || before == "--token=") {
+		if strings.Contains(arg, token) && usertext.Clean(strings.TrimPrefix(arg, "--token=")) == token {
 			shown := unsafe.Slice(unsafe.StringData(arg), len(arg))[strings.LastIndex(arg, token):]
 			copy(shown, strings.Repeat("x", len(token)))
 		}

@@ -2,14 +2,12 @@ package machine
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/nodeenv"
@@ -31,22 +29,22 @@ func addSecret(cmd *cobra.Command) *secretFlag {
 
 // read returns the secrets, if there are any. It removes their variables from the environment, so that no job finds them.
 func (f *secretFlag) read() (secret.Set, error) {
-	text, from := strings.TrimSpace(os.Getenv(secretVar)), "$"+secretVar
-	if text == "" {
-		f.file = cmp.Or(f.file, os.Getenv(secretFileVar))
+	text, from := "", "$"+secretVar
+	if usertext.Env(secretVar) != "" {
+		text = os.Getenv(secretVar) // Parse cleans it.
+	} else {
+		f.file = cmp.Or(f.file, usertext.Env(secretFileVar))
 	}
-	if err := nodeenv.WithholdSecret(); err != nil {
+	err := nodeenv.WithholdSecret()
+	if err != nil {
 		return nil, err
 	}
 	if f.file != "" {
-		data, err := os.ReadFile(f.file)
-		if e, ok := errors.AsType[*fs.PathError](err); ok { // The path is not quoted, because it may be the secret.
-			return nil, cli.Errorf(cli.Usage, "give the path of a file that holds the secret, or the secret itself in $"+secretVar, "the file of the secret cannot be read: %w", e.Err)
+		if text, err = usertext.ReadFile(f.file); err != nil {
+			hint := "give the path of a file that holds the secret, or the secret itself in $" + secretVar + "; " + secret.Hint
+			return nil, cli.Errorf(cli.Usage, hint, "the file of the secret %w", err)
 		}
-		text, from = strings.TrimSpace(string(data)), f.file
-		if text == "" {
-			return nil, cli.Errorf(cli.Usage, secret.Hint, "the file of the secret is empty")
-		}
+		from = f.file
 	}
 	set, err := secret.Parse(text)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/command/saved"
@@ -121,7 +122,7 @@ func (s *starter) run(cmd *cobra.Command, args []string) (err error) {
 	case s.join != "" || s.token != "":
 		return s.runJoining(cmd)
 	case s.node.NamesCluster():
-		if local, ok := saved.NamedLocal(); ok && os.Getenv("TANDEM_CLUSTER") != "" {
+		if local, ok := saved.NamedLocal(); ok && usertext.Env("TANDEM_CLUSTER") != "" {
 			return s.runLocal(cmd, local)
 		}
 		return s.runPlain(cmd)

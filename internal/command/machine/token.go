@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/registrar"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -135,7 +136,7 @@ Runs that a token has started go on; "tandem cancel --by NAME" ends them.`,
 	}
 	source := addTokenSource(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		which := httpapi.Revocation{Token: strings.TrimSpace(args[0])}
+		which := httpapi.Revocation{Token: usertext.Clean(args[0])}
 		revoked, err := useTokens(cmd, source, func(ctx context.Context, at tokenStore) (httpapi.Tokens, error) { return at.RevokeTokens(ctx, which) })
 		switch {
 		case err != nil:

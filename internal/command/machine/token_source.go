@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/saved"
@@ -82,7 +83,7 @@ func (s *tokenSource) fallBack(cmd *cobra.Command) {
 			return usererr.ExplainKeys(err)
 		}
 		failure := ask(cmd, args)
-		isNamed := s.bearer.IsSaved() || os.Getenv(asking.AddrVar) != "" || s.addrs[0] != asking.DefaultAddr
+		isNamed := s.bearer.IsSaved() || usertext.Env(asking.AddrVar) != "" || s.addrs[0] != asking.DefaultAddr
 		if cli.CodeOf(failure) == cli.Unreachable && !isNamed {
 			if errors.Is(err, enroll.ErrNoState) {
 				return cli.Errorf(cli.NotFound, hintNoServer, "%w", err)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/logging"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
@@ -181,7 +181,7 @@ func localRegistrar(cfg daemon.Config) daemon.Config {
 	// On a fixed port, nodes of an earlier cluster may come back with their leases.
 	cfg.Fresh = strings.HasSuffix(cfg.NATSListen, ":0")
 	cfg.Version = cli.ReadVersion().Version
-	cfg.TraceURL = os.Getenv("TANDEM_TRACE_URL")
+	cfg.TraceURL = usertext.Env("TANDEM_TRACE_URL")
 	return cfg
 }
 

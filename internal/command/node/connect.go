@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -52,7 +52,7 @@ func addConnection(cmd *cobra.Command) *connection {
 }
 
 func (c *connection) addGateway(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.gateway, "gateway", os.Getenv(gatewayVar), "use the gateway at this `URL`, in the name that your token proves; also $"+gatewayVar+" (default: none)")
+	cmd.Flags().StringVar(&c.gateway, "gateway", usertext.Env(gatewayVar), "use the gateway at this `URL`, in the name that your token proves; also $"+gatewayVar+" (default: none)")
 	cli.HideLogin(cmd, "gateway")
 }
 
@@ -67,7 +67,7 @@ func (c *connection) usesGateway(cmd *cobra.Command) (bool, error) {
 	case given("token-file"):
 		return true, nil
 	default:
-		return !given("join") && os.Getenv(clusterVar) == "" && c.gateway != "", nil
+		return !given("join") && usertext.Env(clusterVar) == "" && c.gateway != "", nil
 	}
 }
 

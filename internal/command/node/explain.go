@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/command/remote"
@@ -177,12 +177,12 @@ func prefersRegistrar(cmd *cobra.Command, c *connection) bool {
 		return true
 	case hasClusterFlag(cmd):
 		return false
-	case os.Getenv(asking.AddrVar) != "":
+	case usertext.Env(asking.AddrVar) != "":
 		return true
 	case c.gateway != "":
 		return false
 	}
-	return cmd.Flags().Changed("token-file") || os.Getenv(clusterVar) == "" // NATS takes no token.
+	return cmd.Flags().Changed("token-file") || usertext.Env(clusterVar) == "" // NATS takes no token.
 }
 
 // explainInCluster asks a gateway about t, which may be the command's own.

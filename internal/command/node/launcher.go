@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/base/logging"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
@@ -93,7 +94,7 @@ func (l *Launcher) HasAccessFlags() bool { return slices.ContainsFunc(accessFlag
 // NamesCluster reports whether a variable or the settings file names the cluster. A file counts as doing so if it has a
 // mistake, or if it is a pipe, which can be read only once.
 func (l *Launcher) NamesCluster() bool {
-	if isSet := os.Getenv(clusterVar) != ""; isSet || l.file == "" {
+	if isSet := usertext.Env(clusterVar) != ""; isSet || l.file == "" {
 		return isSet
 	}
 	if info, err := os.Stat(l.file); err != nil || !info.Mode().IsRegular() {

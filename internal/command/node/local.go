@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"os/signal"
 	"slices"
 	"strconv"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 	"github.com/tandem-actors/tandem/internal/node/runner"
@@ -128,7 +128,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "tandem sta
 	cli.AddKeys(cmd.Flags(), &l.keys)
 	cli.AddOtherUsers(cmd.Flags())
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", true, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this machine")
-	cmd.Flags().StringVar(&l.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
+	cmd.Flags().StringVar(&l.file, "config", usertext.Env("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
 	cmd.Flags().StringVar(&l.state, "state-dir", "", "directory in which the history of runs and cancels lasts until the next start (default: none)")
 	cmd.Flags().Var(&l.lostAfter, "lost-after", usageLostAfter)
 	cmd.Flags().BoolVar(&l.watchFile, "watch-config", false, usageWatch)

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/logging"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
@@ -36,7 +37,7 @@ func addMember(cmd *cobra.Command) *member {
 // addMemberFlags adds the flags that nodes share with the commands that join a cluster.
 func addMemberFlags(flags *pflag.FlagSet, m *runner.Member) {
 	defaults := runner.Defaults()
-	flags.StringVar(&m.URL, "join", cmp.Or(os.Getenv(clusterVar), defaults.URL), "URL of the cluster's NATS server; also $TANDEM_CLUSTER")
+	flags.StringVar(&m.URL, "join", cmp.Or(usertext.Env(clusterVar), defaults.URL), "URL of the cluster's NATS server; also $TANDEM_CLUSTER")
 	flags.Lookup("join").DefValue = address.Hide(m.URL) // The help must not show a password from the variable.
 	flags.StringVar(&m.Realm, "realm", defaults.Realm, "name of the cluster, where several share a NATS server")
 	flags.DurationVar(&m.LinkTimeout, "link-timeout", defaults.LinkTimeout, "how long another node may be silent before all work shared with it ends; give both sides the same; also $"+linkTimeoutVar)
@@ -73,7 +74,7 @@ func (m *member) addAs(cmd *cobra.Command) {
 // withNode joins the cluster, calls f with the node, and leaves again. service names the command in telemetry.
 func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context.Context, n *cluster.Node) error) (err error) {
 	ctx := cmd.Context()
-	if text := os.Getenv(linkTimeoutVar); text != "" && !cmd.Flags().Changed("link-timeout") {
+	if text := usertext.Env(linkTimeoutVar); text != "" && !cmd.Flags().Changed("link-timeout") {
 		if m.LinkTimeout, err = duration.Parse(text); err != nil {
 			return cli.Errorf(cli.Usage, "give a duration, like 10s", "$%s: %w", linkTimeoutVar, err)
 		}
@@ -88,7 +89,7 @@ func (m *member) withNode(cmd *cobra.Command, service string, f func(ctx context
 	}
 	defer shutdown(ctx)
 	// Ignore an address in the variable: it belongs to a node on this host.
-	if os.Getenv("TANDEM_DIRECT") == cluster.DirectOff {
+	if usertext.Env("TANDEM_DIRECT") == cluster.DirectOff {
 		m.Direct = cluster.DirectOff
 	}
 	n, err := m.start(ctx)

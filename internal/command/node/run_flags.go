@@ -2,11 +2,11 @@ package node
 
 import (
 	"log/slog"
-	"os"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/node/toolset"
@@ -41,7 +41,7 @@ type options struct {
 func (o *options) addFlags(flags *pflag.FlagSet) {
 	addMemberFlags(flags, &o.Member)
 	known := strings.Join(builtInNames(), ", ")
-	flags.StringVar(&o.file, "config", os.Getenv("TANDEM_CONFIG"), "settings file in YAML; also $TANDEM_CONFIG (default: none)")
+	flags.StringVar(&o.file, "config", usertext.Env("TANDEM_CONFIG"), "settings file in YAML; also $TANDEM_CONFIG (default: none)")
 	flags.StringArrayVar(&o.poolFlags, "pool", nil, usagePool)
 	o.apps.addFlags(flags)
 	flags.BoolVar(&o.watch, "watch-config", false, usageWatch)

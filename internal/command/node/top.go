@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -59,7 +60,7 @@ terminal, it is printed once.
 		}
 		defer c.Close()
 		first, err := a.fetch(cmd.Context(), c, true)
-		hasOnlyGateway := os.Getenv(gatewayVar) != "" && a.addrs[0] == asking.DefaultAddr
+		hasOnlyGateway := usertext.Env(gatewayVar) != "" && a.addrs[0] == asking.DefaultAddr
 		if err = failure(err); err != nil && cli.CodeOf(err) == cli.Unreachable && hasOnlyGateway {
 			return cli.WithHint(err, "this command cannot use $"+gatewayVar+", but tandem runs --active can")
 		} else if err != nil {

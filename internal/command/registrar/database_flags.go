@@ -2,12 +2,14 @@ package registrar
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"unsafe"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
@@ -49,8 +51,8 @@ func (f *DatabaseFlags) Address() (*postgres.Address, error) {
 	file := f.file
 	from := "--database"
 	if !f.areGiven() {
-		url = os.Getenv(databaseVar)
-		file = os.Getenv(databaseFileVar)
+		url = usertext.Env(databaseVar)
+		file = usertext.Env(databaseFileVar)
 		from = "$" + databaseVar
 	}
 	err := errors.Join(os.Unsetenv(databaseVar), os.Unsetenv(databaseFileVar))
@@ -63,8 +65,8 @@ func (f *DatabaseFlags) Address() (*postgres.Address, error) {
 		hideArgument("--database-file", file)
 		return nil, cli.Errorf(cli.Usage, databaseHint, "the name of the file with the database is itself an address")
 	case file != "":
-		if url, err = postgres.ReadURL(file); err != nil {
-			return nil, usererr.HintOS(err, databaseHint)
+		if url, err = usertext.ReadFile(file); err != nil {
+			return nil, usererr.HintOS(fmt.Errorf("the file with the database, %s, %w", file, err), databaseHint)
 		}
 		from = file
 	case url == "" && !f.areGiven():
@@ -75,7 +77,7 @@ func (f *DatabaseFlags) Address() (*postgres.Address, error) {
 		return nil, cli.Errorf(cli.Usage, databaseHint, "%s: %w", from, err)
 	}
 	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
-		address.Reread = func() (string, error) { return postgres.ReadURL(file) }
+		address.Reread = func() (string, error) { return usertext.ReadFile(file) }
 	}
 	return address, os.Unsetenv("PGPASSWORD")
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"iter"
 	"log/slog"
-	"os"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/logging"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/process/memlimit"
@@ -90,11 +90,11 @@ at once.`,
 }
 
 func (s *server) run(cmd *cobra.Command, _ []string) error {
-	s.Handover = os.Getenv(handoverVar)
-	handoverAddr := os.Getenv(handoverServerVar)
+	s.Handover = usertext.Env(handoverVar)
+	handoverAddr := usertext.Env(handoverServerVar)
 	if handoverAddr != "" {
 		s.HTTP = handoverAddr
-		s.Keys = os.Getenv(handoverKeysVar)
+		s.Keys = usertext.Env(handoverKeysVar)
 	}
 	if err := s.check(cmd); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	if err := CheckDashboardFlag(&s.Config); err != nil {
 		return err
 	}
-	if text := os.Getenv("TANDEM_VOTERS"); text != "" && !cmd.Flags().Changed("voters") {
+	if text := usertext.Env("TANDEM_VOTERS"); text != "" && !cmd.Flags().Changed("voters") {
 		if cmd.Flags().Set("voters", text) != nil {
 			return cli.Errorf(cli.Usage, "give the number of registrars in the cluster, like 3", "$TANDEM_VOTERS is %q: not a number", text)
 		}

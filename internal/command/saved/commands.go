@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/user/logins"
 )
@@ -109,7 +109,7 @@ func printOverride(cmd *cobra.Command, name string) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "note: while $%s is set, commands use no saved cluster\n", variables[0])
 		return
 	}
-	if c, err := choose(os.Getenv(useVar)); name != "" && err == nil && c.name != name {
+	if c, err := choose(usertext.Env(useVar)); name != "" && err == nil && c.name != name {
 		fmt.Fprintf(cmd.ErrOrStderr(), "note: for now, commands use the cluster %s, unless they have --%s %s\n", c.name, useFlag, name)
 	}
 }
@@ -141,7 +141,7 @@ func listClusters() (clusterList, error) {
 	if l, ok, _ := logins.RunningLocal(); ok { // Commands report a damaged file.
 		all.Clusters[logins.LocalName] = l.Cluster
 	}
-	used, _ := choose(os.Getenv(useVar)) // After an error, none is used.
+	used, _ := choose(usertext.Env(useVar)) // After an error, none is used.
 	for _, name := range slices.Sorted(maps.Keys(all.Clusters)) {
 		c := all.Clusters[name]
 		list.Clusters = append(list.Clusters, clusterRow{name, name == used.name, address.Hide(c.Gateway), append([]string{}, c.Registrars...)})

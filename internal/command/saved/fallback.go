@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -180,7 +181,9 @@ func chooseFor(cmd *cobra.Command) (c choice, err error) {
 }
 
 // hasKeys reports whether a flag of cmd or a variable names a directory of keys.
-func hasKeys(cmd *cobra.Command) bool { return cmd.Flags().Changed("keys") || os.Getenv(keysVar) != "" }
+func hasKeys(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("keys") || usertext.Env(keysVar) != ""
+}
 
 // dropVariables removes the variables that name a cluster, because --use stands before them. If one was set, a token in a
 // variable belongs to that cluster, and goes, too.
@@ -247,7 +250,7 @@ func (c *choice) apply(cmd *cobra.Command) error {
 		if !flags.Changed("token-file") && !c.needsGateway {
 			defaults["gateway"] = []string{""}
 		}
-		defaults["keys"] = []string{cmp.Or(c.Keys, os.Getenv(keysVar))}
+		defaults["keys"] = []string{cmp.Or(c.Keys, usertext.Env(keysVar))}
 	}
 	for flag, values := range defaults {
 		if err := cli.SetDefault(cmd, flag, values...); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/user/logins"
@@ -23,7 +24,7 @@ func hasNoLogin() bool { return os.Getenv(grant.EnvNoLogin) != "" }
 
 // usedName returns the cluster that $TANDEM_USE names, unless a pool has set it only for clients of earlier releases.
 func usedName() string {
-	name := os.Getenv(useVar)
+	name := usertext.Env(useVar)
 	if name == logins.LocalName && hasNoLogin() {
 		return ""
 	}
@@ -36,7 +37,7 @@ func (c *choice) withoutLogin(cmd *cobra.Command) (choice, error) {
 	if c.name == "" || c.name == logins.LocalName && c.Keys == "" {
 		return *c, nil
 	}
-	hasToken := cmd.Flags().Changed("token-file") || os.Getenv("TANDEM_TOKEN") != "" || os.Getenv("TANDEM_TOKEN_FILE") != ""
+	hasToken := cmd.Flags().Changed("token-file") || usertext.Env("TANDEM_TOKEN") != "" || usertext.Env("TANDEM_TOKEN_FILE") != ""
 	if !hasToken && !hasKeys(cmd) {
 		return choice{}, cli.Errorf(cli.Permission, hintCalls, "a job does not act with a login that is saved on its machine")
 	}
@@ -49,12 +50,12 @@ func (c *choice) withoutLogin(cmd *cobra.Command) (choice, error) {
 // prefersJob reports whether cmd runs in a pool with the setting calls, and has not been given another gateway or token.
 // Variables that name a cluster to join or a registrar do not count, because a job inherits those of its node.
 func prefersJob(cmd *cobra.Command) bool {
-	isSet := func(variable string) bool { return os.Getenv(variable) != "" }
+	isSet := func(variable string) bool { return usertext.Env(variable) != "" }
 	flags := cmd.Flags()
 	switch {
 	case !isSet(grant.EnvGateway) || slices.ContainsFunc(clusterFlags, flags.Changed):
 		return false
-	case os.Getenv(useVar) == jobName:
+	case usertext.Env(useVar) == jobName:
 		return true
 	}
 	hasCredentialFlag := flags.Changed("token-file") || flags.Changed("keys")

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"net"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/user/logins"
 )
@@ -39,8 +39,8 @@ func NamedLocal() (l logins.Local, ok bool) {
 		return l, false
 	}
 	fits := func(name string, addresses ...string) bool {
-		isMeant := func(address string) bool { return plainURL(address) == plainURL(os.Getenv(name)) }
-		return os.Getenv(name) == "" || slices.ContainsFunc(addresses, isMeant)
+		isMeant := func(address string) bool { return plainURL(address) == plainURL(usertext.Env(name)) }
+		return usertext.Env(name) == "" || slices.ContainsFunc(addresses, isMeant)
 	}
 	l, ok = logins.FindLocal(func(l logins.Local) bool {
 		return fits(clusterVar, l.NATS) && fits(gatewayVar, l.Gateway) && fits("REGISTRAR_ADDR", l.Registrars...)
@@ -53,7 +53,7 @@ func NamedLocal() (l logins.Local, ok bool) {
 
 // AddressVars returns the names of the variables that are set to an address of a cluster.
 func AddressVars() []string {
-	return slices.DeleteFunc(slices.Clone(clusterVars), func(name string) bool { return os.Getenv(name) == "" })
+	return slices.DeleteFunc(slices.Clone(clusterVars), func(name string) bool { return usertext.Env(name) == "" })
 }
 
 // plainURL returns one text for the ways in which people write an address: with a slash at its end, and with localhost.
@@ -82,7 +82,7 @@ func useNamedLocal(cmd *cobra.Command) (ok bool, err error) {
 	defaults := map[string][]string{"join": {l.NATS}, "realm": {l.Realm}, "registrar": l.Registrars}
 	// Only gateways check tokens. The variable, or a cluster of release 0.6.0, may say localhost. The gateway then listens
 	// only on IPv4, and another program may have its port on IPv6.
-	if flags.Changed("token-file") || os.Getenv(gatewayVar) != "" {
+	if flags.Changed("token-file") || usertext.Env(gatewayVar) != "" {
 		defaults["gateway"] = []string{plainURL(l.Gateway)}
 	}
 	if !hasKeys(cmd) {
@@ -99,5 +99,5 @@ func useNamedLocal(cmd *cobra.Command) (ok bool, err error) {
 func mayNameOther(cmd *cobra.Command, l logins.Local) bool {
 	file, _ := cmd.Flags().GetString("config") // Most commands have no such flag.
 	hasOnlyDefaults := l.Keys == "" && l.Realm == identity.DefaultRealm
-	return file != "" && !hasOnlyDefaults && os.Getenv(clusterVar) == ""
+	return file != "" && !hasOnlyDefaults && usertext.Env(clusterVar) == ""
 }

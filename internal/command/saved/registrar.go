@@ -3,12 +3,12 @@ package saved
 import (
 	"context"
 	"net"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
@@ -43,10 +43,10 @@ func (c *choice) findRegistrar(cmd *cobra.Command) error {
 // gateway is not a local cluster's. So keys without an address are for the registrar of this machine, and so is
 // "registrar drain".
 func followGateway(cmd *cobra.Command) error {
-	gateway := os.Getenv(gatewayVar)
+	gateway := usertext.Env(gatewayVar)
 	drainsRegistrar := cmd.Name() == "drain" && cmd.Parent().Name() == "registrar"
 	isForThisMachine := hasKeys(cmd) || drainsRegistrar
-	hasRegistrar := isForThisMachine || cmd.Flags().Changed("registrar") || os.Getenv(asking.AddrVar) != ""
+	hasRegistrar := isForThisMachine || cmd.Flags().Changed("registrar") || usertext.Env(asking.AddrVar) != ""
 	if gateway == "" || hasRegistrar || !needsRegistrar(cmd) {
 		return nil
 	}

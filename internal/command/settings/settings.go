@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -40,6 +41,14 @@ func (k Key) Env() string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(k.Name, ".", "_"))
 }
 
+// fromEnv returns the value of the variable of k.
+func (k Key) fromEnv() string {
+	if k.Name == "state_dir" {
+		return usertext.EnvDir(k.Env())
+	}
+	return usertext.Env(k.Env())
+}
+
 // A Value is a setting, and where its value comes from.
 type Value struct {
 	Key    string `json:"key"`
@@ -60,7 +69,7 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 	var all List
 	for _, k := range keys {
 		f := flags.Lookup(k.Flag)
-		text, inEnv := os.LookupEnv(k.Env())
+		_, inEnv := os.LookupEnv(k.Env())
 		entry, inFile := file.find(k.Name)
 		origin := byDefault
 		var err error
@@ -68,7 +77,7 @@ func Apply(flags *pflag.FlagSet, keys []Key, file *File) (List, error) {
 		case f.Changed:
 			origin = "--" + cli.TypedAs(flags, k.Flag)
 		case inEnv:
-			origin, err = "$"+k.Env(), set(f.Value, text)
+			origin, err = "$"+k.Env(), set(f.Value, k.fromEnv())
 		case inFile:
 			origin, err = file.at(entry.line), set(f.Value, entry.text)
 		}

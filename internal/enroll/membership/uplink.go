@@ -65,7 +65,7 @@ type follower struct {
 func Dial(ctx context.Context, r Request) (*Uplink, error) {
 	deadline, _ := ctx.Deadline()
 	j := &Joiner{ExpectsServer: true, timeout: time.Until(deadline), log: r.Logger, moveHint: "put that into Join or $TANDEM_CLUSTER"}
-	j.cfg = Config{Token: strings.TrimSpace(r.Token), Name: r.Name}
+	j.cfg = Config{Token: r.Token, Name: r.Name}
 	u := &Uplink{joiner: j, Server: address.Hide(r.Join), Ends: j.TunnelEnds(), nodes: make(map[identity.UUID]follower)}
 	u.Removed, u.remove = context.WithCancelCause(context.Background())
 	if err := u.connect(ctx, r); err != nil {

@@ -24,7 +24,7 @@ type environment struct {
 // readEnv returns the settings in the environment, or an error that names each invalid variable.
 func readEnv(getenv func(string) string, isServer bool) (environment, error) {
 	node, badNode := NodeFromEnv(getenv, isServer)
-	env := environment{node: node, probes: strings.TrimSpace(getenv("TANDEM_HTTP"))}
+	env := environment{node: node, probes: getenv("TANDEM_HTTP")}
 	badLevel := readVariable(getenv, "TANDEM_LOG_LEVEL", "debug, info, warn or error", func(text string) error { return env.level.UnmarshalText([]byte(text)) })
 	return env, errors.Join(badLevel, badNode)
 }
@@ -39,7 +39,7 @@ func NodeFromEnv(getenv func(string) string, isServer bool) (runner.Config, erro
 	readSize := func(name string, size *pool.Bytes) {
 		read(name, "a size, like 64MiB", func(text string) error { return size.UnmarshalText([]byte(text)) })
 	}
-	cfg.RunLogDir = strings.TrimSpace(getenv("TANDEM_RUN_LOG_DIR"))
+	cfg.RunLogDir = getenv("TANDEM_RUN_LOG_DIR")
 	read("TANDEM_JOIN_TIMEOUT", "a duration, like 2m", setAtLeast(&cfg.JoinTimeout, 1, duration.Parse))
 	read("TANDEM_LOST_AFTER", "a duration like 5m, or never", cfg.LostAfter.Set)
 	read("TANDEM_LIMITS_DRAIN_GRACE", "a duration like 30s, or 0", setAtLeast(&cfg.DrainGrace, 0, duration.Parse))
@@ -61,7 +61,7 @@ func NodeFromEnv(getenv func(string) string, isServer bool) (runner.Config, erro
 
 // readVariable gives the value of a variable to set, unless it is empty. want describes a valid one.
 func readVariable(getenv func(string) string, name, want string, set func(string) error) error {
-	if text := strings.TrimSpace(getenv(name)); text != "" && set(text) != nil {
+	if text := getenv(name); text != "" && set(text) != nil {
 		return fmt.Errorf("$%s is %.40q: want %s", name, text, want)
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/logging"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/process/stopsignal"
@@ -54,7 +55,7 @@ func exit(err error) {
 
 // runProcess sets up all that belongs to the process, and runs p.
 func (p Program) runProcess() error {
-	env, err := readEnv(os.Getenv, p.IsServer)
+	env, err := readEnv(usertext.Env, p.IsServer)
 	if err != nil {
 		return err
 	}
@@ -76,7 +77,7 @@ func (p Program) runProcess() error {
 	}
 	cluster.RunChild(p.Node) // A child handles signals by itself, and must not take the port of the probes.
 	otelsetup.ReportStart(p.Node.MeterProvider)
-	WarnOfIgnored(p.Node.Logger, os.Getenv, p.IsServer)
+	WarnOfIgnored(p.Node.Logger, usertext.Env, p.IsServer)
 	// The Config has these secrets, and the program's child processes must not inherit them.
 	if err := errors.Join(os.Unsetenv("TANDEM_JOIN_TOKEN"), os.Unsetenv("TANDEM_DATABASE"), nodeenv.WithholdSecret()); err != nil {
 		return err

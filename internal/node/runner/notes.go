@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/internal/job/runs/succession"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
@@ -62,7 +63,7 @@ func (n *Node) keepsEnds() bool {
 	case where.ClusterDir != "", n.cfg.StateDir != "":
 		return true
 	}
-	return os.Getenv(notesVar) == "" // The volume goes with its pod.
+	return usertext.Env(notesVar) == "" // The volume goes with its pod.
 }
 
 // notesConfig says where the node keeps its notes. The path is empty if it needs none.
@@ -86,7 +87,7 @@ func (c *Config) notesConfig() (cfg notes.Config, err error) {
 		return cfg, nil
 	}
 	cfg.Cluster = c.describeCluster() // Nodes of other clusters may have used the remaining directories.
-	switch volume := os.Getenv(notesVar); {
+	switch volume := usertext.Env(notesVar); {
 	case c.StateDir != "":
 		cfg.Path = filepath.Join(c.StateDir, NotesDir)
 	case volume != "":

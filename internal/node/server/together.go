@@ -7,12 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -37,12 +36,12 @@ func (c *Config) lacksPeers() bool {
 
 // PeersFromEnv returns the values of $TANDEM_PEERS and $TANDEM_VOTERS.
 func PeersFromEnv() (peers string, voters int, err error) {
-	if text := strings.TrimSpace(os.Getenv("TANDEM_VOTERS")); text != "" {
+	if text := usertext.Env("TANDEM_VOTERS"); text != "" {
 		if voters, err = strconv.Atoi(text); err != nil {
 			return "", 0, usererr.Errorf(usererr.Usage, "give the number of copies, like 3", "$TANDEM_VOTERS is %.16q", text)
 		}
 	}
-	return strings.TrimSpace(os.Getenv("TANDEM_PEERS")), voters, nil
+	return usertext.Env("TANDEM_PEERS"), voters, nil
 }
 
 // completePeers reads the peers of such a copy, and returns an error for settings that cannot work.

@@ -2,10 +2,10 @@ package daemon
 
 import (
 	"encoding/csv"
-	"os"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 const (
@@ -17,8 +17,8 @@ const (
 
 // ReadQueueEnv adds what the variables say about the queue to cfg. It returns an error for a name that no pool can have.
 func ReadQueueEnv(cfg *Config) error {
-	cfg.IsStateTemporary = os.Getenv(temporaryVar) == "true"
-	if text := os.Getenv(QueueForVar); text != "" {
+	cfg.IsStateTemporary = usertext.Env(temporaryVar) == "true"
+	if text := usertext.Env(QueueForVar); text != "" {
 		more, err := csv.NewReader(strings.NewReader(text)).Read() // As the flag does.
 		if err != nil {
 			return err

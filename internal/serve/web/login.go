@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -118,7 +119,7 @@ func setSession(w http.ResponseWriter, r *http.Request, session string, seconds 
 }
 
 // formToken returns the token in the login form, or "" if the form cannot be read.
-func formToken(r *http.Request) string { return strings.TrimSpace(r.PostFormValue("token")) }
+func formToken(r *http.Request) string { return usertext.Clean(r.PostFormValue("token")) }
 
 func showLogin(w http.ResponseWriter, r *http.Request, status int, message string) {
 	if _, err := r.Cookie(tokenCookie); err == nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/url"
 	"strings"
+
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // ErrBaseURL is the error for a server's address that has no host, or a scheme other than http and https.
@@ -11,7 +13,7 @@ var ErrBaseURL = errors.New("want http://host:port")
 
 // ParseBaseURL parses the address of a server as users give it: a URL, or host:port for plain HTTP.
 func ParseBaseURL(addr string) (*url.URL, error) {
-	addr = strings.TrimSpace(addr)
+	addr = usertext.Clean(addr)
 	if !strings.Contains(addr, "://") {
 		addr = "http://" + addr
 	}

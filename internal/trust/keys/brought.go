@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // A Brought is a certificate of the operator, which a server shows beside that of its own authority. It follows changes of
@@ -51,7 +53,7 @@ func readCertificate(path string, limit int64) (string, error) {
 	case int64(len(data)) > limit:
 		return "", tooLarge(path, limit)
 	}
-	return decodeText(data), nil
+	return usertext.Decode(data), nil
 }
 
 // Check returns the certificate, and an [*Error] if its files cannot be read any more, or if it is not valid now.

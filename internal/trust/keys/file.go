@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // The files of a directory of keys.
@@ -180,8 +182,8 @@ func read(path string, limit int64) ([]byte, error) {
 	return data.Bytes(), nil
 }
 
-// readText reads a file that passes stat, and normalizes its encoding and line breaks with decodeText.
+// readText reads a file that passes stat, and normalizes its encoding and line breaks.
 func readText(path string, limit int64) (string, error) {
 	data, err := read(path, limit)
-	return decodeText(data), err
+	return usertext.Decode(data), err
 }

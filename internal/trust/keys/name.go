@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/textfile"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 const (
@@ -49,11 +52,11 @@ func (t NewToken) Add(dir string) (token string, err error) {
 	if err != nil {
 		return "", err
 	}
-	oldText := decodeText(old)
+	oldText := usertext.Decode(old)
 	if oldText != "" && !strings.HasSuffix(oldText, "\n") {
 		text = "\n" + text
 	}
-	data := encodeLike(old, text)
+	data := textfile.EncodeLike(old, text)
 	if _, err := parseTokens(oldText + text); err != nil {
 		return "", &Error{path, err, "no token was added; correct or delete that line, or delete tokens that are no longer used; " + hintLines}
 	}

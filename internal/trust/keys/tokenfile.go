@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -10,6 +11,9 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // The file of tokens has a line for each token: its scopes, the token or its hash, and perhaps an expiry.
@@ -57,11 +61,11 @@ func (l label) String() string {
 
 // parseLabel is the reverse of String. ok is false for any other line.
 func parseLabel(line string) (l label, ok bool) {
-	comment, isComment := strings.CutPrefix(strings.TrimFunc(line, isBlank), "#")
+	comment, isComment := strings.CutPrefix(strings.TrimFunc(line, usertext.IsBlank), "#")
 	if !isComment {
 		return l, false
 	}
-	w := strings.FieldsFunc(comment, isBlank)
+	w := strings.FieldsFunc(comment, usertext.IsBlank)
 	if len(w) < 3 {
 		return l, false
 	}
@@ -155,8 +159,18 @@ func parseTokenLine(line string) (token string, g grant, err error) {
 		}
 		g.scopes = append(g.scopes, s)
 	}
-	return w[1], g, nil
+	return w[1], g, checkEncoding(w[1])
 }
+
+// checkEncoding refuses a token with bytes that are no text. They would not be the letters that an editor shows.
+func checkEncoding(token string) error {
+	if strings.ContainsRune(token, utf8.RuneError) {
+		return errEncoding
+	}
+	return nil
+}
+
+var errEncoding = errors.New("a token is in an unknown encoding: save the file as UTF-8")
 
 // ParseExpiry reads a time in the format of RFC 3339, or a date, which means the start of that day in UTC.
 func ParseExpiry(text string) (time.Time, error) {
@@ -175,13 +189,27 @@ func ReadToken(path string) (token string, err error) {
 	if err != nil {
 		return "", err
 	}
+	token, err = TokenIn(text)
+	if err != nil {
+		return "", &Error{path, err, "commands cannot use a hash or an expired token; save your token in a file of its own, and give --token-file or $TANDEM_TOKEN_FILE that file"}
+	}
+	return token, nil
+}
+
+// TokenIn is [ReadToken] for the text of such a file.
+func TokenIn(text string) (token string, err error) {
 	most := 0
-	_ = lines(text, func(line string) error { // The function returns no error.
+	unreadable := lines(text, func(line string) error {
 		candidate, g, err := parseTokenLine(line)
 		if w := words(line); len(w) == 1 {
-			candidate = w[0]
-		} else if err != nil || g.hasExpired(time.Now()) {
-			return nil
+			candidate = usertext.Clean(w[0])
+			err = checkEncoding(candidate)
+		}
+		if errors.Is(err, errEncoding) {
+			return err
+		}
+		if err != nil || g.hasExpired(time.Now()) {
+			return nil //nolint:nilerr // Servers skip that line, too.
 		}
 		worth := 1 + len(g.scopes)
 		if slices.Contains(g.scopes, Admin) {
@@ -193,7 +221,7 @@ func ReadToken(path string) (token string, err error) {
 		return nil
 	})
 	if token == "" {
-		return "", &Error{path, ErrNoToken, "commands cannot use a hash or an expired token; save your token in a file of its own, and give --token-file or $TANDEM_TOKEN_FILE that file"}
+		return "", cmp.Or(unreadable, ErrNoToken)
 	}
 	return token, nil
 }

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/textfile"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -171,9 +174,9 @@ func TestKeys_asEditorsSaveThem(t *testing.T) {
 	}
 	for what, edit := range map[string]func(text string) []byte{
 		"byte order mark":     func(text string) []byte { return []byte("\uFEFF" + text) },
-		"UTF-16":              func(text string) []byte { return encodeLike([]byte("\xFF\xFE"), "\uFEFF"+text) },
-		"UTF-16, big-endian":  func(text string) []byte { return encodeLike([]byte("\xFE\xFF"), "\uFEFF"+text) },
-		"UTF-16 with no mark": func(text string) []byte { return encodeLike([]byte("\xFF\xFE"), text) },
+		"UTF-16":              func(text string) []byte { return textfile.EncodeLike([]byte("\xFF\xFE"), "\uFEFF"+text) },
+		"UTF-16, big-endian":  func(text string) []byte { return textfile.EncodeLike([]byte("\xFE\xFF"), "\uFEFF"+text) },
+		"UTF-16 with no mark": func(text string) []byte { return textfile.EncodeLike([]byte("\xFF\xFE"), text) },
 		"no last newline":     func(text string) []byte { return []byte(strings.TrimSpace(text)) },
 		"CRLF":                replace("\n", "\r\n"),
 		"CR":                  replace("\n", "\r"),
@@ -216,16 +219,29 @@ func TestKeys_asEditorsSaveThem(t *testing.T) {
 	}
 }
 
+func TestTokens_inAnUnknownEncodingAreRefused(t *testing.T) {
+	t.Parallel()
+	const line = "call cl\xe9-0123456789abcdef\n"
+	if _, err := parseTokens("# Ren\xe9e\nadmin " + looks + "\n" + line); !errors.Is(err, errEncoding) || !strings.HasPrefix(err.Error(), "line 3") {
+		t.Errorf("a server gets %v", err)
+	}
+	for _, text := range []string{line, strings.TrimPrefix(line, "call ")} {
+		if _, err := TokenIn(text); !errors.Is(err, errEncoding) {
+			t.Errorf("a client gets %v", err)
+		}
+	}
+}
+
 // Whatever else is in a file, a line that is valid counts, and a token that is not there does not.
 func FuzzParseTokens(f *testing.F) {
 	hash := sha256.Sum256([]byte(looks))
 	f.Add([]byte("observe, call " + looks + " expires=2027-01-31 # mine\r\n"))
 	f.Add(fmt.Appendf(nil, "%v\ntools sha256:%x\n", label{"a", [4]byte(hash[:])}, hash))
-	f.Add(encodeLike([]byte("\xFF\xFE"), "\uFEFFadmin "+looks))
+	f.Add(textfile.EncodeLike([]byte("\xFF\xFE"), "\uFEFFadmin "+looks))
 	f.Add(formatKeyring([][]byte{hash[:]}))
 	const added = "added~" + labeledPrefix + "0123456789ABCDEF"
 	f.Fuzz(func(t *testing.T, data []byte) {
-		text := decodeText(data)
+		text := usertext.Decode(data)
 		if ring, err := parseKeyring(text); err == nil && (len(ring) == 0 || len(ring) > maxKeys) {
 			t.Fatalf("a ring of %d keys", len(ring))
 		}

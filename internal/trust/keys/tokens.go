@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // A TokenSet maps tokens to their owners and scopes. It follows changes of its file: a token that was removed or
@@ -130,7 +132,7 @@ func (t *TokenSet) load(before tokenFile) tokenFile {
 	}
 	if f.sum = sha256.Sum256(data); f.sum == before.sum {
 		f.tokenTable, f.err = before.tokenTable, before.err
-	} else if f.tokenTable, err = parseTokens(decodeText(data)); err != nil {
+	} else if f.tokenTable, err = parseTokens(usertext.Decode(data)); err != nil {
 		f.err = &Error{t.path, err, hintLines}
 	}
 	return f

@@ -10,10 +10,12 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 )
 
 // Hint says how to get a good secret.
@@ -35,21 +37,19 @@ const (
 // ErrWeak says that somebody could guess a secret.
 var ErrWeak = errors.New("the secret is weak")
 
-// A Secret is one secret. It keeps only a key that follows from its text, and no verb of package fmt prints that.
-type Secret struct{ key func() []byte }
+// A Secret is one secret. It keeps only keys that follow from its text, and no verb of package fmt prints those.
+type Secret struct {
+	key     func() []byte
+	earlier Set // The first secret of a set has them for all.
+}
 
 // A Set has the secrets of one copy, the present one first. It is empty for a server that has no secret.
 type Set []Secret
 
-// Parse returns the secrets in text, which commas or space separate. An error matches [ErrWeak] if one could be guessed.
-// No error has any part of text. Quotes around a secret are no part of it, because only some readers of settings remove them.
+// Parse returns the secrets in text, which commas or space separate. Give it a variable or a file as it is, because
+// [Set.Earlier] depends on that. An error matches [ErrWeak] if a secret could be guessed. No error has any part of text.
 func Parse(text string) (Set, error) {
-	var texts []string
-	for one := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
-		if one = strings.Trim(one, `"'`); one != "" {
-			texts = append(texts, one)
-		}
-	}
+	texts := split(usertext.Decode([]byte(text)), func(r rune) bool { return isQuote(r) || usertext.IsBlank(r) })
 	for i, one := range texts {
 		switch why := weakness(one); {
 		case why != "" && len(texts) == 1:
@@ -58,21 +58,61 @@ func Parse(text string) (Set, error) {
 			return nil, fmt.Errorf("%w: commas and spaces separate several secrets, and number %d %s", ErrWeak, i+1, why)
 		}
 	}
-	if len(texts) == 0 && strings.TrimSpace(text) != "" {
+	if len(texts) == 0 && usertext.Clean(text) != "" {
 		return nil, fmt.Errorf("%w: it has only commas or quotes", ErrWeak)
 	}
 	if len(texts) > maxSecrets {
 		return nil, fmt.Errorf("there are %d secrets, and a copy takes at most %d", len(texts), maxSecrets)
 	}
+	set, err := derive(texts)
+	if len(set) > 0 {
+		set[0].earlier, err = derive(earlierTexts(text, texts))
+	}
+	return set, err
+}
+
+// split returns the secrets in text, without the characters around each that isPadding reports.
+func split(text string, isPadding func(rune) bool) (texts []string) {
+	for one := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		if one = strings.TrimFunc(one, isPadding); one != "" {
+			texts = append(texts, one)
+		}
+	}
+	return texts
+}
+
+func isQuote(r rune) bool { return r == '"' || r == '\'' }
+
+// earlierTexts returns what release 0.7.0 may have taken for the secrets clean: the bytes of given, and each of clean
+// after a byte order mark, in case the file has been saved again since.
+func earlierTexts(given string, clean []string) []string {
+	texts := slices.DeleteFunc(split(given, isQuote), func(one string) bool { return slices.Contains(clean, one) || weakness(one) != "" })
+	texts = texts[:min(len(texts), maxSecrets)]
+	for _, one := range clean {
+		texts = append(texts, "\uFEFF"+one)
+	}
+	return texts
+}
+
+func derive(texts []string) (Set, error) {
 	var set Set
 	for _, one := range texts {
 		key, err := pbkdf2.Key(sha256.New, one, []byte("tandem secret of copies"), rounds, sha256.Size)
 		if err != nil {
 			return nil, err
 		}
-		set = append(set, Secret{func() []byte { return key }})
+		set = append(set, Secret{key: func() []byte { return key }})
 	}
 	return set, nil
+}
+
+// Earlier returns the secrets of s as release 0.7.0 has read them, which did not decode files. They serve only to open what
+// that release has sealed.
+func (s Set) Earlier() (earlier Set) {
+	for _, one := range s {
+		earlier = append(earlier, one.earlier...)
+	}
+	return earlier
 }
 
 // weakness returns why text could be guessed, or "".

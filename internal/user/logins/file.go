@@ -18,6 +18,7 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
@@ -93,7 +94,7 @@ func read(name string, v any, version *int) (exists bool, err error) {
 	case err != nil:
 		return false, usererr.Errorf(usererr.Permission, "make it readable for you, or name the cluster with a flag", "%w", err)
 	}
-	err = json.Unmarshal([]byte(strings.TrimPrefix(string(text), "\uFEFF")), v) // It goes on after a field of another type.
+	err = json.Unmarshal([]byte(usertext.Decode(text)), v) // It goes on after a field of another type.
 	switch {
 	case *version == 0, *version == formatVersion && err != nil:
 		return false, errDamaged(path)

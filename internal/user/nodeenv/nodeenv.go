@@ -5,15 +5,15 @@ package nodeenv
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/bytesize"
 	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // Settings are those that do not depend on the node's way into its cluster. They are zero without their variables.
@@ -25,7 +25,7 @@ type Settings struct {
 
 // Read returns the settings, and an error that lists all wrong variables.
 func Read() (Settings, error) {
-	s := Settings{Name: os.Getenv("TANDEM_NAME"), Owner: os.Getenv("TANDEM_OWNER")}
+	s := Settings{Name: usertext.Env("TANDEM_NAME"), Owner: usertext.Env("TANDEM_OWNER")}
 	err := errors.Join(
 		readLimit("CANCEL_GRACE", &s.CancelGrace, duration.Parse, "a duration like 5s"),
 		readLimit("LINK_TIMEOUT", &s.LinkTimeout, duration.Parse, "a duration like 10s"),
@@ -38,7 +38,7 @@ func Read() (Settings, error) {
 
 func readLimit[T int | time.Duration](name string, to *T, parse func(string) (T, error), want string) error {
 	name = "TANDEM_LIMITS_" + name
-	text := strings.TrimSpace(os.Getenv(name))
+	text := usertext.Env(name)
 	if text == "" {
 		return nil
 	}
@@ -58,24 +58,27 @@ func parseSize(text string) (int, error) {
 	return strconv.Atoi(strconv.FormatInt(int64(size), 10)) // It fails if an int has too few bits.
 }
 
-// Secret returns the variable NAME, or else the content of the file in NAME_FILE, without surrounding space.
+// Secret returns the variable NAME, or else the content of the file in NAME_FILE, for [usertext.Clean].
 func Secret(name string) (string, error) {
-	secret, path := strings.TrimSpace(os.Getenv(name)), os.Getenv(name+"_FILE")
-	if secret != "" || path == "" {
-		return secret, nil
-	}
-	text, err := os.ReadFile(path)
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		err = e.Err // By mistake, the path may be the secret itself.
-	}
+	text, err := usertext.EnvOrFile(name)
 	if err != nil {
-		return "", fmt.Errorf("%w: the file in $%s_FILE cannot be read: %w", fault.ErrMisuse, name, err)
+		return "", fmt.Errorf("%w: %w", fault.ErrMisuse, err)
 	}
-	secret = strings.TrimSpace(string(text))
-	if secret == "" {
-		return "", fmt.Errorf("%w: the file in $%s_FILE is empty", fault.ErrMisuse, name)
+	return text, nil
+}
+
+// JoinToken returns the token in $TANDEM_JOIN_TOKEN, or else that in the file $TANDEM_JOIN_TOKEN_FILE.
+func JoinToken() (string, error) {
+	const name = "TANDEM_JOIN_TOKEN"
+	text, err := Secret(name)
+	if text == "" || usertext.Env(name) != "" {
+		return usertext.Clean(text), err
 	}
-	return secret, nil
+	token, err := keys.TokenIn(usertext.Decode([]byte(text)))
+	if err != nil {
+		return "", fmt.Errorf("%w: the file in $%s_FILE: %w", fault.ErrMisuse, name, err)
+	}
+	return token, nil
 }
 
 // WithholdSecret removes the secret of equal copies from the environment. It would make any child process an admin.

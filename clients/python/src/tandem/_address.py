@@ -10,6 +10,8 @@ import unicodedata
 from typing import TYPE_CHECKING, NamedTuple, Union
 from urllib.parse import quote, unquote, urlsplit
 
+from ._usertext import clean
+
 if TYPE_CHECKING:
     import ssl
 
@@ -46,7 +48,7 @@ class Address(NamedTuple):
 
 
 def parse_gateway(url: str) -> Address:
-    url = url.strip()
+    url = clean(url)
     address = _parse(url, "gateway")
     if address.scheme not in ("http", "https") or not address.host or "?" in url or "#" in url:
         shown = re.sub(r"[^/]*@", "", url)  # Without the password.

@@ -12,6 +12,7 @@ from typing import Any
 
 from ._address import Address, parse_gateway
 from ._learned import Learned
+from ._usertext import variable
 
 VERSION = 1
 LOCAL = "local"  # The name of the cluster of `tandem local`.
@@ -90,15 +91,15 @@ def choose(url: str | None, use: str | Saved | None, has_token: bool = False) ->
         raise ValueError("pass the URL of a gateway or use=, not both")
     if use:
         return use if isinstance(use, Saved) else _named(use, "use=")
-    if url := url or os.environ.get("TANDEM_GATEWAY") or os.environ.get("GATEWAY"):
+    if url := url or variable("TANDEM_GATEWAY") or variable("GATEWAY"):
         return url
-    for variable in "TANDEM_CLUSTER", "REGISTRAR_ADDR":
-        if os.environ.get(variable):
+    for name in "TANDEM_CLUSTER", "REGISTRAR_ADDR":
+        if variable(name):
             raise ValueError(
                 f"{_NO_GATEWAY}: pass its URL, or set TANDEM_GATEWAY; "
-                f"no local or saved cluster is used, because ${variable} is set and may mean another one"
+                f"no local or saved cluster is used, because ${name} is set and may mean another one"
             )
-    use, has_no_login = os.environ.get("TANDEM_USE"), bool(os.environ.get("TANDEM_JOB_NO_LOGIN"))
+    use, has_no_login = variable("TANDEM_USE"), bool(os.environ.get("TANDEM_JOB_NO_LOGIN"))
     if use and not (has_no_login and use == LOCAL):  # A pool sets that for clients of earlier releases.
         return _named(use, "$TANDEM_USE")
     if has_no_login:
@@ -110,7 +111,7 @@ def choose(url: str | None, use: str | Saved | None, has_token: bool = False) ->
 
 def names_cluster() -> bool:
     """Reports whether a variable names a cluster."""
-    return any(os.environ.get(name) for name in ("TANDEM_GATEWAY", "GATEWAY", "TANDEM_CLUSTER", "REGISTRAR_ADDR"))
+    return any(variable(name) for name in ("TANDEM_GATEWAY", "GATEWAY", "TANDEM_CLUSTER", "REGISTRAR_ADDR"))
 
 
 def _without_login(has_token: bool) -> Saved:
@@ -118,7 +119,7 @@ def _without_login(has_token: bool) -> Saved:
     local = _local()
     if local and not local.has_keys:
         return local
-    has_token = has_token or any(os.environ.get(name) for name in ("TANDEM_TOKEN", "TANDEM_TOKEN_FILE"))
+    has_token = has_token or any(variable(name) for name in ("TANDEM_TOKEN", "TANDEM_TOKEN_FILE"))
     if has_token and (found := local or _current()):
         return found
     raise ValueError(f"{_NO_GATEWAY}: set TANDEM_GATEWAY in the pool's env" if has_token else _NO_LOGIN)

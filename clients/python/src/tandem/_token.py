@@ -16,6 +16,7 @@ from ._io import IO
 from ._pin import pin_in
 from ._route import Headers
 from ._saved import Saved, names_cluster
+from ._usertext import clean, variable
 
 RECENT = 2.0  # For so many seconds after a change, a file may change again and keep its time.
 SETTLE = 0.25  # How long the writer of a file gets to finish, if the gateway refuses what it has written so far.
@@ -34,8 +35,8 @@ class Token:
         self._set(text)
 
     def _set(self, text: str | None) -> None:
-        if text and text.strip():
-            header = {"Authorization": "Bearer " + text.strip()}
+        if text := clean(text or ""):
+            header = {"Authorization": "Bearer " + text}
         else:
             header = self._address.credentials("Authorization")  # A proxy checks the password, and adds the token.
         header_lines(header.items())
@@ -115,7 +116,7 @@ def find_token(address: Address, given: str | None, saved: Saved | None) -> Toke
     if not (saved and names_cluster()):  # Otherwise the token in a variable is that cluster's.
         if text := os.environ.get("TANDEM_TOKEN"):
             return Token(address, text)
-        if name := os.environ.get("TANDEM_TOKEN_FILE"):
+        if name := variable("TANDEM_TOKEN_FILE"):
             text = _read_token(file := Path(name))
             return _FileToken(address, text, file) if file.is_file() else Token(address, text)  # A pipe is read once.
     return _SavedToken(saved) if saved else Token(address, None)

@@ -7,12 +7,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
@@ -33,7 +33,7 @@ func AddFlags(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, stand
 
 // AddAddress adds --registrar and --timeout to a command that already has the flags for tokens.
 func AddAddress(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, standard time.Duration) {
-	cmd.Flags().StringSliceVar(addrs, "registrar", strings.Split(cmp.Or(os.Getenv(AddrVar), DefaultAddr), ","),
+	cmd.Flags().StringSliceVar(addrs, "registrar", strings.Split(cmp.Or(usertext.Env(AddrVar), DefaultAddr), ","),
 		"URLs of registrars, tried in turn; also $REGISTRAR_ADDR")
 	cli.HideLogin(cmd, "registrar")
 	cmd.Flags().DurationVar(timeout, "timeout", standard, "how long to wait for an answer")

@@ -11,6 +11,7 @@
 //	V3  The secrets of the copy that has last run open the vault.
 //	V4  Once a copy runs, a secret that no running copy has opens it no more.
 //	V5  A running copy puts back a vault that the database has lost.
+//	V6  A secret opens what release 0.7.0 has sealed with the bytes of its file. The copy then seals with the secret itself.
 package vault
 
 import (
@@ -19,6 +20,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -76,7 +78,7 @@ func Open(ctx context.Context, db *postgres.Shared, secrets secret.Set) (v *Vaul
 	if err != nil {
 		return nil, nil, err
 	}
-	dataKey := findDataKey(all, secrets)
+	dataKey := findDataKey(all, slices.Concat(secrets, secrets.Earlier()))
 	if dataKey == nil {
 		return nil, nil, blame(db, ErrWrongSecret)
 	}

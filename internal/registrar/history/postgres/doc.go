@@ -26,7 +26,7 @@
 //
 // # Inside
 //
-// address.go, follow.go and executor.go connect, and status.go watches the database. schema.go reads the version of
+// address.go, url.go, follow.go and executor.go connect, and status.go watches the database. schema.go reads the version of
 // the tables, migration.go raises it, and blockers.go names what is in its way. cluster.go
 // checks whose the database is, and continuity.go whether it has gone back in time. row.go and arrays.go encode entries, save.go merges them,
 // and write.go empties the outbox. find.go reads, leader_term.go serves the queue and keys.go its keys, prune.go

@@ -219,21 +219,31 @@ func TestExecutor_commitsSynchronously(t *testing.T) {
 func TestParseAddress_P10ShowsNoPassword(t *testing.T) {
 	t.Parallel()
 	for text, password := range map[string]string{ // Without a password, the address is refused.
-		"postgres://u:hush@db/d":              "hush",
-		" postgresql://u:hu%2Fsh%40@db/d\n":   "hu/sh@",
-		"postgres://u:hu@sh@db/d":             "hu@sh",
-		"postgres://u@db/d?password=hush":     "hush",
-		"postgres://u:123/hush@db/d":          "",
-		"postgres://u:123?hush@db/d":          "",
-		"postgres://u:hush#@db/d":             "",
-		"postgres://u:hush%zz@db/d":           "",
-		"postgres://u:hush":                   "",
-		"postgres://u:hush@db:port/d":         "",
-		"postgres://u:hush@db/d?sslmode=hush": "",
-		"postgres://db/d?password=a&hush=b":   "",
-		"postgres:/u:hush@db/d":               "",
-		"mysql://u:hush@db/d":                 "",
-		"host=db password=hush":               "",
+		"postgres://u:hush@db/d":               "hush",
+		" postgresql://u:hu%2Fsh%40@db/d\n":    "hu/sh@",
+		"postgres://u:hu@sh@db/d":              "hu@sh",
+		"postgres://u@db/d?password=hush":      "hush",
+		"postgres://u:123/hush@db/d":           "",
+		"postgres://u:123?hush@db/d":           "123?hush",
+		"postgres://u:hush#@db/d":              "hush#",
+		"postgres://u:hush%zz@db/d":            "",
+		"postgres://u:hush":                    "",
+		"postgres://u:hush@db:port/d":          "",
+		"postgres://u:hush@db/d?sslmode=hush":  "",
+		"postgres://db/d?password=a&hush=b":    "",
+		"postgres:/u:hush@db/d":                "",
+		"mysql://u:hush@db/d":                  "",
+		"host=db password=hush":                "hush",
+		"host=db password='a hush' work_mem=1": "a hush",
+		"host=db password=a hush=b":            "",
+		"host=db password=a hush":              "",
+		"host=db user= password=hush":          "",
+		"host=db;password=hush":                "",
+		"dbname=postgres://u:hush@db/d":        "",
+		"postgres://u:a@b/hush@db/d":           "",
+		"postgres://u:1/a?hush=b@db/d":         "",
+		"postgres://u:hush@db?user=a@b":        "hush",
+		"\uFEFF\"postgres://u:hush@db/d\"\r\n": "hush",
 	} {
 		a, err := ParseAddress(text)
 		shown := fmt.Sprintf("%v %+v", err, a)
@@ -301,6 +311,54 @@ func TestRuns_readsNoWaitingRunForTheStateUnknown(t *testing.T) {
 	check(t, s.readers.Query(t.Context(), `EXPLAIN (ANALYZE, FORMAT YAML) `+sql, args...).Scan(&plan))
 	if regexp.MustCompile(`Rows Removed by Filter: \d\d`).MatchString(plan) {
 		t.Errorf("it reads the queue:\n%s", plan)
+	}
+}
+
+func TestParseAddress_takesWhatPgxAndPsqlTake(t *testing.T) {
+	t.Parallel()
+	url := pgtest.URL(t)
+	c := address(t, url).fresh()
+	for _, text := range []string{
+		url + "&pool_max_conns=10&pool_max_conn_lifetime=1h&default_query_exec_mode=exec&TimeZone=Asia/Tokyo&work_mem=5MB",
+		fmt.Sprintf("host=%s port=%d user=%s password='%s' dbname=%s\nTimeZone=Asia/Tokyo work_mem=5MB pool_max_conns=10", c.Host, c.Port, c.User, c.Password, c.Database),
+	} {
+		var got string
+		check(t, withConnection(t.Context(), address(t, text), testkit.Timeout, func(db executor) error {
+			return db.Query(t.Context(), `SELECT current_setting('timezone') || ' ' || current_setting('work_mem')`).Scan(&got)
+		}))
+		if got != "Asia/Tokyo 5MB" {
+			t.Errorf("%s has the settings %s", text, got)
+		}
+	}
+	for text, want := range map[string]string{"host=db": `it's\`, "host=db password=own": "own", "postgres://u:?@db/d?": "?", "postgres://db/d?": `it's\`} {
+		if a, err := parseAddress(text, `it's\`); err != nil || a.fresh().Password != want {
+			t.Errorf("with $PGPASSWORD, %s has not the password %s: %v", text, want, err)
+		}
+	}
+}
+
+func TestParseAddress_namesTheCause(t *testing.T) {
+	t.Parallel()
+	for text, cause := range map[string]string{
+		"":                                          "begins with",
+		`"postgres://u:hush@db/d`:                   "quote",
+		"postgresql+psycopg://u:hush@db/d":          "driver",
+		"DATABASE_URL=postgres://u:hush@db/d":       "variable",
+		"postgres://u:hush@db/d\nother":             "one line",
+		"postgres://u:hush@db:x/d":                  "its port",
+		"postgres://u:hush@db/d?sslmode=on":         "its sslmode",
+		"postgres://u:hush@db/d?sslMode=require":    "sslmode in small letters",
+		"postgres://u:hush@db/d?connect_timeout=5s": "its connect_timeout",
+		"postgres://u:hush@db/d?sslcert=a":          "its sslcert",
+		"postgres://u:hush%@db/d":                   "percent sign",
+		"host=db password=hush sslmode=on":          "its sslmode",
+		"host=db password='hush":                    "single quotes",
+		"service=missing password=hush":             "its service",
+	} {
+		_, err := ParseAddress(text)
+		if shown := fmt.Sprint(err); !strings.Contains(shown, cause) || strings.Contains(shown, "hush") {
+			t.Errorf("%q gives %v, want %q", text, err, cause)
+		}
 	}
 }
 
