@@ -65,6 +65,10 @@ class Scan(Square):
     png: bytes = bytes(1 << 17)
 
 
+class Encoded(pydantic.BaseModel):
+    data: pydantic.Base64Bytes
+
+
 class Row(Square, extra="forbid"):
     tags: set[str] = {"b", "d", "a", "c", "e"}
     rank: int = pydantic.Field(0, serialization_alias="Rank")
@@ -109,6 +113,8 @@ VALUES = {
     "person": (Person, Person()),
     "square": (Square, Square()),
     "scan": (Scan, Scan()),
+    "encoded": (Encoded, Encoded(data=b"+/8=")),
+    "large_encoded": (Encoded, Encoded(data=b"+/8A" * (1 << 15))),
     "card": (Card, Card()),
     "lap": (Lap, Lap()),
     "rows": (dict[str, list[Row]], {"a": [Row(rank=2), Row(side=4)], "b": []}),

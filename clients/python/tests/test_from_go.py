@@ -1,4 +1,4 @@
-"""Plain JSON from Go has durations in nanoseconds, and null for a nil slice or map."""
+"""Plain JSON from Go has null for a nil slice or map. Stored runs may have its durations in nanoseconds."""
 
 from __future__ import annotations
 
@@ -90,6 +90,9 @@ def test_a_value_of_go_keeps_its_meaning(annotation: Any, data: Any, want: Any) 
     ("annotation", "data", "text"),
     [
         (list[Plan], [{"wait": 1500, "ids": []}], r"x\[0\].wait is 1500 nanoseconds.*Round\(time.Microsecond\)"),
+        (list[Plan], [{"wait": "PT0.0000015S", "ids": []}], r"x\[0\].wait is PT0.0000015S.*Round"),
+        (Optional[timedelta], "-P1DT0.000000001S", "only whole microseconds"),
+        (dict[timedelta, int], {"PT0.0000015S": 1}, "only whole microseconds"),
         (timedelta, 10**30, "too large"),
         (Plan, None, "x is not valid"),
         (str, None, "x is not valid"),

@@ -158,6 +158,13 @@ def is_users(function: Any) -> bool:
     return not module.startswith("pydantic")
 
 
+def encoder_of(node: Any) -> Any:
+    """Returns the encoder with which a schema writes its bytes as text, as that of Base64Bytes does, or None."""
+    serializer = node.get("serialization")
+    owner = getattr(serializer.get("function"), "__self__", None) if type(serializer) is dict else None
+    return owner.encoder if isinstance(owner, pydantic.EncodedBytes) else None
+
+
 def sees_input(node: Any) -> bool:
     """Reports whether a schema hands its input to the user's code before pydantic looks at it."""
     if node["type"] in ("function-before", "function-wrap", "function-plain"):

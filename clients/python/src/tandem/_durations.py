@@ -1,4 +1,4 @@
-"""Reads from the format of an argument which of its integers are durations of Go. Go's package tagged writes that."""
+"""Reads from the format of an argument which of its integers are durations of Go, as release 0.7.0 has stored them."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from . import _libraries, _schema, _tagged
-from ._classes import is_record, is_users
+from ._classes import encoder_of, is_record, is_users
 from ._errors import BadValue
 from ._marks import COLLECTIONS, SEQUENCES
 from ._plan import UNUSUAL
@@ -165,13 +165,14 @@ def _patch(value: Any, made: Any, plain: Any) -> Any:
 
 
 def _has_own_json(node: Any, seen: set[int]) -> bool:
-    """Reports whether a part of pydantic's schema has a serializer of the user, a computed field, or a JSON setting."""
+    """Reports whether a part of pydantic's schema has its own serializer or encoder, computed field or setting."""
     if type(node) not in (dict, list, tuple) or id(node) in seen:
         return False
     seen.add(id(node))
     if type(node) is not dict:
         return any(_has_own_json(item, seen) for item in node)
     serializer = node.get("serialization")
-    if node.get("computed_fields") or (type(serializer) is dict and is_users(serializer.get("function"))):
+    is_own = type(serializer) is dict and (is_users(serializer.get("function")) or encoder_of(node))
+    if is_own or node.get("computed_fields"):
         return True
     return any(str(key).startswith("ser_json_") or _has_own_json(item, seen) for key, item in node.items())

@@ -12,7 +12,7 @@ from pathlib import PurePath, PurePosixPath, PureWindowsPath
 from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
-from pydantic_core import core_schema, to_jsonable_python
+from pydantic_core import SchemaSerializer, core_schema, to_jsonable_python
 
 from . import _frames, _libraries, _sets
 from ._classes import SECRETS, Declared, ignores_extra, is_users, keys_of, sees_input
@@ -21,6 +21,7 @@ from ._durations import Durations
 from ._errors import BadValue
 from ._marks import COLLECTIONS, SETS
 from ._tagged import (
+    DAMAGE,
     MAX_DECIMAL_DIGITS,
     MAX_DIGITS,
     Refused,
@@ -36,6 +37,7 @@ from ._tagged import (
 _JSON_TYPES: dict[type, str] = {str: "string", list: "array", dict: "object"}
 # Clients check these formats, and Python has values that fail: a time without a zone, 1.5 seconds, a URL with a "|".
 _NARROW_FORMATS = "date-time", "time", "duration", "uri", "email", "regex", "ipv6"
+_BASE64 = {"type": "string", "contentEncoding": "base64"}
 _LONG_EXPONENT = re.compile(r"[eE][-+_]*\d[\d_]{4,}\s*$")
 _INTEGER = re.compile(r"-?\d{1,19}")
 _NANOSECONDS = re.compile(r"\.\d{6}0*[1-9]")
@@ -54,6 +56,8 @@ class Generator(GenerateJsonSchema):
     def generate_inner(self, schema: Any) -> JsonSchemaValue:
         """Promises no more about a result than each value of its type keeps."""
         found = super().generate_inner(schema)
+        if "contentEncoding" in found and _has_own_text(schema):
+            del found["contentEncoding"]
         if self.mode != "serialization":
             return found
         inner = self.definitions.get(self.json_to_defs_refs.get(found.get("$ref")), found)  # type: ignore[arg-type]
@@ -76,7 +80,12 @@ class Generator(GenerateJsonSchema):
 
     def bytes_schema(self, schema: core_schema.BytesSchema) -> JsonSchemaValue:
         found = super().bytes_schema(schema)
-        return {"type": "string", "contentEncoding": "base64"} if found.get("format") == "binary" else found
+        if self.mode == "validation" and getattr(self._config, "val_json_bytes", "") == "base64":
+            return found if found.get("format") == "base64url" else dict(_BASE64)  # pydantic decodes it.
+        return dict(_BASE64)
+
+    def encode_default(self, dft: Any) -> Any:
+        return flatten(dft, {}) if isinstance(dft, bytes) else super().encode_default(dft)
 
     def is_instance_schema(self, schema: core_schema.IsInstanceSchema) -> JsonSchemaValue:
         kind = schema["cls"]
@@ -123,6 +132,27 @@ class ForReading(Generator):
 
     def _declared_schema(self, kind: type) -> JsonSchemaValue:
         return {**super()._declared_schema(kind), "x-declared": self.declared[kind].name}
+
+
+def _has_own_text(schema: Any) -> bool:
+    """Reports whether the user's code writes the bytes of schema as text, and reads that. It need not be base64."""
+    layers = [schema]
+    while "schema" in layers[-1]:
+        layers.append(layers[-1]["schema"])
+    return any(map(sees_input, layers)) and any(map(_writes_text, layers))
+
+
+def _writes_text(schema: Any) -> bool:
+    serializer = schema.get("serialization", {})
+    if "function" not in serializer:
+        return False
+    if (returned := serializer.get("return_schema", {}).get("type", "any")) != "any":
+        return bool(returned == "str")
+    try:  # Only its result tells the type of a lambda.
+        always: Any = {**serializer, "when_used": "always"}
+        return isinstance(SchemaSerializer(core_schema.bytes_schema(serialization=always)).to_python(b""), str)
+    except DAMAGE:
+        return False
 
 
 def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool) -> bool:
@@ -239,6 +269,8 @@ class Reviver:
             return _decoded(data)
         if isinstance(data, str) and schema.get("x-form") == "datetime" and _NANOSECONDS.search(data):
             self.has_nanoseconds = True
+        if isinstance(data, str) and schema.get("x-form") == "timedelta":
+            _check_microseconds(data)
         if not isinstance(data, list):
             return data
         if schema.get("format") == "ndarray":
@@ -261,7 +293,7 @@ class Reviver:
         return data
 
     def _key(self, key: str, schema: dict[str, Any], durations: Durations) -> Any:
-        """Go writes a duration that is a key as the text of its nanoseconds."""
+        """Go has stored a duration that is a key as the text of its nanoseconds."""
         if resolved(schema, self._definitions).get("x-form") == "timedelta" and _INTEGER.fullmatch(key):
             return at(key, self._of_go, int(key), schema, durations)
         return key
@@ -278,6 +310,9 @@ class Reviver:
             key: at(key, self.revive, item, known.get(key, others), durations.below(key), is_open)
             for key, item in data.items()
         }
+        if resolved(schema.get("propertyNames", {}), self._definitions).get("x-form") == "timedelta":
+            for key in data:
+                at(key, _check_microseconds, key)
         if "propertyNames" in schema and durations.of_keys().is_here():
             return {self._key(key, schema["propertyNames"], durations): item for key, item in revived.items()}
         return revived
@@ -360,6 +395,15 @@ def _duration(nanoseconds: int, schema: dict[str, Any], durations: Durations) ->
             "send a time.Duration after Round(time.Microsecond), or seconds as a float64"
         )
     return timedelta(microseconds=nanoseconds // 1000)
+
+
+def _check_microseconds(text: str) -> None:
+    """Refuses a duration in ISO 8601 that pydantic would round."""
+    if text.lstrip("+-").startswith("P") and _NANOSECONDS.search(text):
+        raise Refused(
+            f"is {text:.40}, but a timedelta has only whole microseconds: "
+            "send a time.Duration after Round(time.Microsecond)"
+        )
 
 
 def has_long_number(data: Any) -> bool:

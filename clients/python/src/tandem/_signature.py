@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import collections.abc
 import contextlib
 import functools
@@ -21,7 +22,7 @@ from ._classes import UNIONS, Declared
 from ._durations import durations_of, is_from_go
 from ._earlier import EXACT
 from ._errors import BadValue
-from ._values import CONFIG, Codec, warn_of
+from ._values import BASE64, CONFIG, Codec, warn_of
 from ._wire import TAGS
 
 _UNSENT = "tandem.unsent"  # The only member of a generator's result if that cannot be sent. It says why.
@@ -143,7 +144,11 @@ class Signature:
         """Checks that message has the parameters, and returns what read_values takes. It runs no code of the app."""
         data, parts = _unpack(message) if format == TAGS else (message, ())
         if isinstance(data, (bytes, memoryview)) and self._parameters:  # The body of the request is the first argument.
-            data, parts = {next(iter(self._parameters)): {"$bytes": 0}}, [data]
+            name, codec = next(iter(self._codecs.items()))
+            if codec.bytes_encoding in BASE64:  # Its validator takes their text, as a run has it.
+                data = {name: base64.b64encode(data).decode()}
+            else:
+                data, parts = {name: {"$bytes": 0}}, [data]
         if data is None and is_from_go(format) and self._needs_bytes():  # A nil []byte of a run.
             data = ""
         if isinstance(data, str) and self._parameters:

@@ -22,9 +22,10 @@ import pydantic
 import pydantic_core
 
 from . import _frames, _libraries, _schema, _sets, _tagged, _written
-from ._classes import SECRETS, Classes, Declared, hints, is_record, origin
+from ._classes import SECRETS, Classes, Declared, encoder_of, hints, is_record, nodes, origin
 from ._compare import Comparison, is_same, matches
 from ._durations import NO_DURATIONS, Durations
+from ._encoded import Encoded
 from ._errors import BadValue
 from ._marks import COLLECTIONS, Marker
 from ._plan import UNUSUAL, Plan
@@ -32,6 +33,8 @@ from ._tagged import DAMAGE, Reader, Refused, at, attempt, is_plain, step
 from ._walk import Unusual
 
 CONFIG = pydantic.ConfigDict(arbitrary_types_allowed=True)  # For arrays.
+
+BASE64 = "base64", "base64url"  # Both of these encodings of pydantic read the usual alphabet.
 
 _AS_THEY_ARE = (type(None), bool, int, float, str)  # They need no validation if they are their annotation.
 # A field may have an alias only for validation. pydantic accepts its name from version 2.11 on.
@@ -357,7 +360,7 @@ class Codec:
     def encode_plain(self, value: Any) -> Any:
         """Is like write_plain, but raises Refused."""
         written = self._write(value, [], for_plain=True)  # It checks that value fits its annotation.
-        if type(value) is bytes:
+        if type(value) is bytes and self.bytes_encoding in (None, *BASE64):  # A run keeps raw bytes as base64.
             return value
         value = written.arrived  # It has the types that the schema announces, such as 1 for True.
         data = self._dump_or_keep(value, "python", round_trip=False)
@@ -367,7 +370,21 @@ class Codec:
             return self._with_sorted_sets(value, data, self._dump(value, "json"))
         if self._classes.has_json_serializer:  # It may hide something, so it must not be skipped.
             return self._write_own_json(value)
-        return _schema.flatten(self._dump(value, "python"), self._declared)
+        data = self._dump(value, "python")
+        if self._encoded:
+            data = self._encoded.as_text(data, [self._encoded.schema])
+        return _schema.flatten(data, self._declared)
+
+    @functools.cached_property
+    def _encoded(self) -> Encoded | None:
+        whole = self.core_schema()
+        return Encoded(whole, self._declared) if any(map(encoder_of, nodes(whole))) else None
+
+    @functools.cached_property
+    def bytes_encoding(self) -> str | None:
+        """The name of the encoding, if the whole value is bytes that pydantic encodes, such as Base64Bytes."""
+        encoder = self._encoded and self._encoded.encoder(self._encoded.schema)
+        return encoder.get_json_format() if encoder else None
 
     def _with_sorted_sets(self, value: Any, dumped: Any, plain: Any) -> Any:
         """A serializer of the user may have chosen an order. dumped has a list then, unless that is only for JSON."""
@@ -434,6 +451,8 @@ class Codec:
 
     def takes_base64(self) -> bool:
         """Reports whether read_plain makes bytes of a text."""
+        if self.bytes_encoding:
+            return self.bytes_encoding in BASE64
         return _schema.takes_base64(self._schema["prefixItems"][0], self._schema.get("$defs", {}))
 
     def _check_strictly(self, data: Any, excused: list[Any]) -> None:

@@ -1,0 +1,89 @@
+"""Bytes are encoded once in plain JSON, whoever encodes them."""
+
+import json
+from typing import Annotated, Any, Literal, Optional, Union
+
+import pydantic
+import pytest
+from pydantic import Base64Bytes, Base64Str, Base64UrlBytes, BeforeValidator, PlainSerializer
+
+from tandem import BadValue
+from tandem._values import Codec
+
+
+class Hex(pydantic.EncoderProtocol):
+    @classmethod
+    def decode(cls, data: bytes) -> bytes:
+        return bytes.fromhex(data.decode())
+
+    @classmethod
+    def encode(cls, value: bytes) -> bytes:
+        return value.hex().encode()
+
+    @classmethod
+    def get_json_format(cls) -> str:
+        return "hex"
+
+
+class Raw(pydantic.BaseModel):
+    kind: Literal["raw"] = "raw"
+    data: bytes
+
+
+class Text(pydantic.BaseModel):
+    kind: Literal["text"] = "text"
+    data: Base64Bytes
+
+
+HexBytes = Annotated[bytes, pydantic.EncodedBytes(encoder=Hex)]
+from_hex = BeforeValidator(lambda value: bytes.fromhex(value) if isinstance(value, str) else value)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "given", "want"),
+    [
+        (Base64Bytes, b"+/8=", "+/8="),
+        (Base64UrlBytes, b"-_8=", "-_8="),
+        (Base64Str, "YmlyZA==", "YmlyZA=="),
+        (HexBytes, b"fbff", "fbff"),
+        (Optional[Base64Bytes], b"+/8=", "+/8="),
+        (Union[int, Base64Bytes], b"+/8=", "+/8="),
+        (set[Base64Bytes], [b"Yg==", b"YQ=="], ["YQ==", "Yg=="]),
+        (dict[str, tuple[bytes, Base64Bytes]], {"a": (b"bird", b"bird")}, {"a": ["YmlyZA==", "bird"]}),
+        (
+            list[Union[Raw, Text]],
+            [Raw(data=b"bird"), Text(data=b"bird")],
+            [{"kind": "raw", "data": "YmlyZA=="}, {"kind": "text", "data": "bird"}],
+        ),
+        (Annotated[bytes, PlainSerializer(lambda data: data.hex()), from_hex], b"\xfb\xff", "fbff"),
+        (Annotated[bytes, from_hex, PlainSerializer(bytes.hex, return_type=str)], b"\xfb\xff", "fbff"),
+        (Annotated[bytes, from_hex], b"\xfb\xff", "+/8="),
+    ],
+)
+def test_encoded_bytes_in_a_model_arrive_equal(annotation: Any, given: Any, want: Any) -> None:
+    model = pydantic.create_model("Doc", data=(annotation, ...), raw=(bytes, b"\xff"))
+    value, codec = model(data=given), Codec("x", model)
+    plain = json.loads(json.dumps(codec.write_plain(value)))
+    assert plain == {"data": want, "raw": "/w=="}
+    assert codec.read_answer(plain, set()) == codec.read_plain(plain) == value
+
+
+@pytest.mark.parametrize("written", ["utf8", "base64", "hex"])
+@pytest.mark.parametrize("read", ["utf8", "base64", "hex"])
+def test_the_settings_of_a_model_change_no_bytes(written: Any, read: Any) -> None:
+    class Doc(pydantic.BaseModel, ser_json_bytes=written, val_json_bytes=read):
+        data: bytes
+
+    value, codec = Doc(data=b"\xfb\xff"), Codec("x", Doc)
+    assert codec.write_plain(value) == {"data": "+/8="}
+    assert codec.read_plain({"data": "+/8="}) == value
+
+
+def test_whole_bytes_with_another_encoding_are_not_stored_as_base64() -> None:
+    codec = Codec("x", HexBytes)
+    assert (codec.write_plain(b"\xfb"), codec.read_answer("fb", set()), codec.takes_base64()) == ("fb", b"\xfb", False)
+
+
+def test_bytes_that_may_or_may_not_be_encoded_are_refused() -> None:
+    with pytest.raises(BadValue, match=r"x\[0\] may be bytes or their encoded text"):
+        Codec("x", list[Union[bytes, Base64Bytes]]).write_plain([b"bird"])
