@@ -2,7 +2,6 @@ package mcpserver
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -38,6 +37,7 @@ type result struct {
 	exit    *job.Exit        // how a program has ended
 	source  identity.ActorID // who has run that program
 	link    string           // the page of that program's job, or ""
+	isBytes bool             // whether the endpoint has sent value as bytes
 	refusal value.JSON       // the result with isError that the work has sent before it failed
 }
 
@@ -98,17 +98,17 @@ func imageType(data []byte) string {
 	return ""
 }
 
-// imageIn returns the bytes of v if it is an image in base64, which is how JSON carries the bytes of a worker.
-func imageIn(v value.JSON) []byte {
-	var text string
-	if len(v) == 0 || v[0] != '"' || json.Unmarshal(v, &text) != nil {
+// imageIn returns the bytes of the result v if they are an image. Text is base64 only if the tool says that it returns an
+// image, as it must for a run, which keeps bytes as text.
+func (r *result) imageIn(v value.JSON) []byte {
+	if !r.isBytes && r.tool.Returns != mcptool.Image {
 		return nil
 	}
-	if header, _ := base64.StdEncoding.DecodeString(text[:min(len(text), imageHeader/3*4)]); imageType(header) == "" {
+	var data []byte
+	if len(v) == 0 || v[0] != '"' || json.Unmarshal(v, &data) != nil {
 		return nil
 	}
-	data, err := base64.StdEncoding.DecodeString(text)
-	if err != nil {
+	if imageType(data) == "" {
 		return nil
 	}
 	return data
@@ -117,7 +117,7 @@ func imageIn(v value.JSON) []byte {
 // answer returns the answer for work that has ended by itself.
 func (r *result) answer() *mcp.CallToolResult {
 	data := []byte(r.value)
-	image := imageIn(r.value)
+	image := r.imageIn(r.value)
 	output := r.stdout.String()
 	note := ""
 	if e := r.exit; e != nil {

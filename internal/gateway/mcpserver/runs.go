@@ -183,7 +183,7 @@ func (s *Server) runStatus(ctx context.Context, c *toolCall) (*mcp.CallToolResul
 		return nil, err
 	}
 	a := new(mcp.CallToolResult)
-	switch image := imageIn(end.Result); {
+	switch image := r.imageIn(end.Result); {
 	case page.hasMore:
 		state += fmt.Sprintf("\nThere is more output. Read on with from: %q.", page.next)
 	case !run.IsOver():

@@ -46,6 +46,7 @@ func useTool(ctx context.Context, c *toolCall) (*mcp.CallToolResult, error) {
 		c.link = web.Links(c.request).Explain(end.Context)
 		return c.answer(), nil
 	}
+	_, c.isBytes = end.Result.SentBytes()
 	if c.value, err = end.JSON(); err != nil {
 		return nil, err
 	}

@@ -44,7 +44,7 @@ func decode(sent value.Undecoded) (v payload, err error) {
 }
 
 // formatOf returns the format of sent, the argument of the endpoint that runs in ctx. Whoever passes on an argument
-// names its format. Go code names none for CBOR without a duration, so that most calls between actors carry none.
+// names its format. Go code names none for CBOR, so that most calls between actors carry none.
 func formatOf(ctx context.Context, sent value.Undecoded) string {
 	switch format := work.ReceivedFormat(ctx); {
 	case format != "":
@@ -127,9 +127,6 @@ func (w *proc) messageFrame(j *job, sent value.Undecoded) (*worker.Frame, error)
 	return f, err
 }
 
-// hasBinaryArgument reports whether the caller of j has sent bytes, or has kept them for the pool to fetch.
-func (j *job) hasBinaryArgument() bool { return j.arg.Bytes != nil || j.arg.IsKept }
-
 // valueOf returns the value of a message or result frame about j, in the form in which the caller gets it. An
 // error means that w has violated the protocol.
 func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
@@ -139,13 +136,6 @@ func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
 	// A handler may return no result.
 	if len(f.Value) == 0 && f.Kind == worker.KindResult {
 		return null, nil
-	}
-	// Some handlers return bytes as base64 text. Such text is decoded here if it is too large for a message, because
-	// the bytes may still fit. Large text is also decoded for a caller that sent bytes, which saves copies.
-	if size := len(f.Value); !w.fitsMessage(size) || size > worker.MaxFrame && j.hasBinaryArgument() {
-		if data, ok := value.JSON(f.Value).TakeBase64(); ok {
-			return payload{Bytes: data}, nil
-		}
 	}
 	text, err := value.TakeJSON(f.Value)
 	if err != nil {

@@ -101,6 +101,17 @@ func TestPool_otherCallersGetBase64(t *testing.T) {
 	}
 }
 
+func TestPool_longTextIsNotTakenForBytes(t *testing.T) {
+	t.Parallel()
+	const maxMessage = 64 << 10
+	s := binaryPool(t, maxMessage)
+	data, reversed := mirrored(maxMessage)
+	got, err := cluster.Func[[]byte, string]("text").Call(s.ctx(), s.to, data)
+	if got != base64.StdEncoding.EncodeToString(reversed) {
+		t.Errorf("got %.40q, %v", got, err)
+	}
+}
+
 func TestPool_streamsBytes(t *testing.T) {
 	t.Parallel()
 	const maxMessage = 1 << 20

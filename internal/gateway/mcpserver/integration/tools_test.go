@@ -127,6 +127,7 @@ func testAnswers(a *agent) {
 		{"content", script(`echo '{"content": [{"type": "text", "text": "no"}], "isError": true}'`), "error|no"},
 		{"content", script(`echo '{"text": "a"}'`), `error|…it has no member "content"…`},
 		{"worker_image", `{}`, isDot},
+		{"worker_base64", `{}`, "iVBORw0KGgo…"},
 		{"worker_echo", `{}`, silent},
 		{"worker_echo", `{"args": ["a"]}`, `{"args":["a"]}|map[args:[a]]`},
 		{"worker_count", `{"n": 2}`, `{"n":2}|map[n:2]`},

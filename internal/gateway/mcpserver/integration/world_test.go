@@ -7,6 +7,7 @@ package integration_test
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -41,6 +42,7 @@ func TestMain(m *testing.M) {
 	switch os.Getenv("TEST_ROLE") {
 	case "worker":
 		_ = worker.Serve(
+			worker.Func("base64", func(context.Context, any) (string, error) { return base64.StdEncoding.EncodeToString(dot()), nil }),
 			worker.Func("image", func(context.Context, any) ([]byte, error) { return dot(), nil }),
 			worker.Func("echo", func(_ context.Context, arg json.RawMessage) (json.RawMessage, error) { return arg, nil }))
 	case "server":

@@ -26,6 +26,7 @@ tools:
   draw_later: {description: Prints an image as a run., actor: sh, returns: image, detach: true}
   content: {description: Prints a result of MCP., actor: sh, returns: content}
   worker_image: {description: Returns an image., actor: worker, endpoint: image}
+  worker_base64: {description: Returns the text of an image., actor: worker, endpoint: base64}
   worker_image_later: {description: Returns an image as a run., actor: worker, endpoint: image, returns: image, detach: true}
   worker_echo: {description: Returns its argument., actor: worker, endpoint: echo, input: &any {type: object}}
   worker_count: {description: Returns JSON., actor: worker, endpoint: echo, input: *any, output: *count}
