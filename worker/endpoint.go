@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"context"
 	"encoding"
 	"encoding/json"
@@ -40,8 +41,8 @@ func (e Endpoint) WithLostAfter(d time.Duration) Endpoint {
 // Arguments and results travel as JSON, except that a []byte travels as it is. If the
 // caller sends bytes, Arg may also be an [encoding.BinaryUnmarshaler]; other types get
 // base64 text. An argument that does not fit Arg fails the job as a [BadRequest].
-// A queued run first tries the other machines. Members that Arg lacks are ignored. If the
-// run has a deploy wait, that holds only for members with a zero value.
+// So does a member that Arg lacks, unless it has a zero value. A queued run first tries the
+// other machines.
 func Func[Arg, Ret any](name string, run func(ctx context.Context, arg Arg) (Ret, error)) Endpoint {
 	return endpoint(name, false, func(ctx context.Context, _ *Job, arg Arg) (Ret, error) { return run(ctx, arg) })
 }
@@ -78,7 +79,7 @@ func parseArg(call *Frame, arg any) error {
 		}
 	}
 	text := asJSON(call.Arg, call.Bytes)
-	if !call.Strict {
+	if bytes.IndexByte(text, '{') < 0 { // It has no members, and a Decoder would copy a long text several times.
 		return gojson.Unmarshal(text, arg)
 	}
 	return gojson.DecodeExactly(text, arg, func(text []byte, into any) error { return jsonzero.Decode(text, into, false /* useNumber */) })
