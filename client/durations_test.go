@@ -12,22 +12,20 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-// The format decides whether a Python function reads an integer for a timedelta as seconds or as nanoseconds.
-func TestFormat_saysOnEveryPathWhetherTheArgumentHasADuration(t *testing.T) {
+func TestDuration_reachesAWorkerAsTextOnEveryPath(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath(cmp.Or(os.Getenv("PYTHON"), "python3"))
 	if err != nil {
 		t.Skip(err)
 	}
-	const source = `import worker
+	const source = `import json, worker
 seen = []
-def label(job, arg): return job._format
-def note(job, arg): seen.append(job._format)
+def label(job, arg): return job._format + " " + json.dumps(arg, sort_keys=True)
+def note(job, arg): seen.append(label(job, arg))
 def noted(job, arg): return seen.pop(0)
 worker.serve(label, note, noted)`
 	const label, note = cluster.Func[any, string]("label"), cluster.Func[any, cluster.None]("note")
@@ -37,22 +35,13 @@ worker.serve(label, note, noted)`
 	t.Cleanup(func() { wantIs(t, workers.Close(context.Background()), nil) })
 	must(w.Node().Spawn(t.Context(), "labels", workers.Endpoints()...))(t)
 
-	type omitting struct { // The pool asks for its JSON.
-		Wait any `json:"wait,omitempty"`
-		At   time.Time
-	}
 	cases := []struct {
 		arg  any
 		want string
 	}{
-		{map[string]int{"wait": 3000}, tagged.FormatGo},
-		{map[string]any{"wait": 3000}, tagged.FormatGo},
-		{struct{ Wait time.Duration }{3000}, tagged.FormatGoDurations},
-		{map[string]any{"wait": []any{time.Second}}, tagged.FormatGoDurations},
-		{map[string]any{"wait": time.Second, "seconds": 3000}, "go-durations~.wait"},
-		{map[string][]any{"A, b": {3000, []time.Duration{1}}}, "go-durations~.A%2C%20b.1.*"},
-		{omitting{Wait: 3000}, tagged.FormatGo},
-		{omitting{Wait: time.Second}, tagged.FormatGoDurations},
+		{map[string]int{"wait": 3000}, `go {"wait": 3000}`},
+		{struct{ Wait time.Duration }{3000}, `go {"Wait": "PT0.000003S"}`},
+		{map[string]any{"wait": []any{time.Second}, "seconds": 3000}, `go {"seconds": 3000, "wait": ["PT1S"]}`},
 	}
 	for name, p := range map[string]*cluster.Portal{
 		"in-process": w.Node().Named("labels"), "other-node": w.machine(t, "").Named("labels"), "https": w.client(t, "web").Named("labels"),

@@ -149,12 +149,11 @@ func (b *bulk) gather(first int) runapi.Request {
 		// The servers may place an older id by its arrival, which is behind the new ids of the same request.
 		isNewID := r.options != nil && r.options.ID == "" && b.states[i].sentAs == identity.UUID{}
 		wouldOvertake := hasOldID && isNewID
-		differs := wouldOvertake || i > first && r.Format != all.Format
-		if r.err != nil || differs || size > runapi.MaxNewBytes {
+		if r.err != nil || wouldOvertake || size > runapi.MaxNewBytes {
 			break
 		}
 		all.NewRuns = append(all.NewRuns, run)
-		all.Format, hasOldID = r.Format, !isNewID
+		hasOldID = !isNewID
 	}
 	return all
 }

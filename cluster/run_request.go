@@ -137,7 +137,6 @@ func (r *runRequest) withArg(pointer any) *runRequest {
 	payload, err := value.EncodeJSON(arg)
 	if err == nil {
 		r.Arg, err = value.DecodeJSON(payload, nil)
-		r.Format = value.FormatOf(arg)
 	}
 	if err != nil && r.err == nil {
 		r.err = badMessage(pointer, argument, r.Endpoint, err)

@@ -36,7 +36,6 @@ func (f Func[Arg, Ret]) Send(ctx context.Context, p *Portal, arg Arg) (err error
 	if m.Arg, err = encode(ctx, false, arg, argument, string(f), peer); err != nil {
 		return err
 	}
-	m.Format = value.FormatOf(arg)
 	if value.HasJSONForm(m.Arg) { // The endpoint may ask for it when arg has changed.
 		m.JSON = new(sending.JSONForm)
 		m.JSON.Arg, m.JSON.Err = encode(ctx, true, arg, argument, string(f), peer)

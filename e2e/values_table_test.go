@@ -91,7 +91,7 @@ func rowsForScripts(t *testing.T, rows []*valueRow) string {
 // rowsForGo returns the file rows.go.
 func rowsForGo(rows []*valueRow) string {
 	var code strings.Builder
-	code.WriteString("package main\nimport (\"math\"; \"math/big\"; \"time\")\nfunc init() {\n")
+	code.WriteString("package main\nimport (\"encoding/json\"; \"math\"; \"math/big\"; \"net/netip\"; \"time\")\nfunc init() {\n")
 	for _, r := range rows {
 		own, add := r.native["go"], "addField"
 		if r.isWhole {

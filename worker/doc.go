@@ -186,7 +186,7 @@
 //
 // A call may have the members format and plain. Only the apps of the Python package need them.
 // format is "plain", "go" if null in the argument may be an empty collection, a text that begins
-// with "go-" if it also has durations in nanoseconds, or "tandem-values" if the argument has their tags
+// with "go-" if release 0.7.0 has stored it with durations in nanoseconds, or "tandem-values" if the argument has their tags
 // and the caller reads those. Nodes up to release 0.6 name no format.
 // With plain, the argument begins like their packed values, but is none.
 //
@@ -270,7 +270,7 @@
 // With mismatch, a worker says that the job does not fit its code, and promises that the work
 // has not begun. A queued run then goes to other machines, and at last once more to one that has
 // said so, where the error counts. With strict, a worker that would ignore unknown members of the
-// argument should report a mismatch instead, unless they have zero values.
+// argument should report a mismatch instead, unless they have zero values. [Serve] does so in every call.
 //
 // code_hash is an optional text of up to 64 bytes, which must change whenever the worker may take
 // other arguments. After two machines with one hash have refused a run, the others with it are skipped.

@@ -250,7 +250,7 @@ func TestServe_reportsAMismatchOnlyBeforeTheHandler(t *testing.T) {
 	for i, c := range []struct {
 		arg            string
 		isStrict, want bool
-	}{{`{"Page":1}`, true, false}, {`{"Page":"one"}`, false, true}, {`{"DPI":1}`, true, true}, {`{"DPI":1}`, false, false}, {`{"DPI":0}`, true, false}} {
+	}{{`{"Page":1}`, true, false}, {`{"Page":"one"}`, false, true}, {`{"DPI":1}`, true, true}, {`{"DPI":1}`, false, true}, {`{"DPI":0,"Wait":"PT0S"}`, false, false}, {`{"DPI":0}`, true, false}} {
 		h.say(Frame{Kind: KindCall, ID: uint64(i + 1), Endpoint: "scan", Arg: json.RawMessage(c.arg), Attempt: 1, Strict: c.isStrict})
 		if f := h.want(KindError); f.Mismatch != c.want || f.Code != CodeBadRequest {
 			t.Errorf("%+v: got %+v", c, f)

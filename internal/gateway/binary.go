@@ -30,25 +30,18 @@ func (r *reply) result(in *runInput, end *job.End) (*answer, error) {
 	return &answer{body: text.OrNull()}, err
 }
 
-// bytesAnswer returns the result as bytes if the client wants that and the result is bytes or base64 text.
+// bytesAnswer returns the result as bytes if the client wants that and the endpoint has sent bytes.
 // Otherwise it returns JSON, even if the client does not accept that, because the work is done.
 func (r *reply) bytesAnswer(in *runInput, end *job.End) (*answer, error) {
 	wantsBytes := in.wantsBytes()
 	if data, ok := end.Result.SentBytes(); ok && wantsBytes {
 		return &answer{body: data, kind: web.Bytes}, nil
 	}
-	// If the request was bytes, too, accept every result that a Go caller could decode into a []byte. An endpoint
-	// that returns nothing then gives an empty body.
-	if wantsBytes && in.Type == web.Bytes {
-		if data, err := end.Result.Bytes(); err == nil {
-			return &answer{body: data, kind: web.Bytes}, nil
-		}
-	}
+	isNothing := end.Result.IsNothing()
 	text, err := r.resultOf(end)
-	if wantsBytes {
-		if data, ok := text.FromBase64(); ok {
-			return &answer{body: data, kind: web.Bytes}, nil
-		}
+	isNothing = isNothing || string(text) == value.Null
+	if isNothing && wantsBytes && in.Type == web.Bytes {
+		return &answer{body: []byte{}, kind: web.Bytes}, err
 	}
 	return &answer{body: text}, err
 }

@@ -4,6 +4,9 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/codec/value"
@@ -13,9 +16,18 @@ import (
 func TestRun_acceptChoosesBetweenBytesAndJSON(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Config{})
+	type png []byte
+	returns := func(name string, f func([]byte) any) cluster.Endpoint {
+		return cluster.Func[[]byte, any](name).Serve(func(_ context.Context, b []byte) (any, error) { return f(b), nil })
+	}
 	_, err := w.far.Spawn(t.Context(), "media",
 		cluster.Func[[]byte, []byte]("echo").Serve(func(_ context.Context, b []byte) ([]byte, error) { return b, nil }),
 		cluster.Func[[]byte, []int]("size").Serve(func(_ context.Context, b []byte) ([]int, error) { return []int{-len(b)}, nil }),
+		returns("text", func(b []byte) any { return string(b) }),
+		returns("numbers", func(b []byte) any { return []int{len(b)} }),
+		returns("named", func(b []byte) any { return png(b) }),
+		returns("clip", func(b []byte) any { return []any{time.Duration(len(b)) * time.Second, uuid.UUID{}} }),
+		cluster.Func[[]byte, cluster.None]("none").Serve(func(context.Context, []byte) (cluster.None, error) { return cluster.None{}, nil }),
 		// It returns its argument as JSON text, as a pool does.
 		cluster.Func[[]byte, value.JSON]("json").Serve(func(_ context.Context, b []byte) (value.JSON, error) { return b, nil }),
 		cluster.Func[value.JSON, value.JSON]("same").Serve(func(_ context.Context, j value.JSON) (value.JSON, error) { return j, nil }))
@@ -31,11 +43,18 @@ func TestRun_acceptChoosesBetweenBytesAndJSON(t *testing.T) {
 		{"echo", web.JSON, `"aGk="`, "application/json;q=0.5, application/*", web.Bytes, "hi"},
 		{"size", web.Bytes, "hi", "*/*", web.JSON, "[-2]"},
 		{"json", web.Bytes, `{"label":"cat"}`, "*/*", web.JSON, `{"label":"cat"}`},
-		{"json", web.Bytes, `"aGk="`, "*/*", web.Bytes, "hi"},
+		{"json", web.Bytes, `"aGk="`, "*/*", web.JSON, `"aGk="`},
+		{"json", web.Bytes, `"bird"`, web.Bytes, web.JSON, `"bird"`},
+		{"json", web.Bytes, `""`, "*/*", web.JSON, `""`},
+		{"text", web.Bytes, "bird", "*/*", web.JSON, `"bird"`},
+		{"numbers", web.Bytes, "hi", "*/*", web.JSON, "[2]"},
+		{"named", web.Bytes, "hi", "*/*", web.Bytes, "hi"},
+		{"none", web.Bytes, "hi", "*/*", web.Bytes, ""},
+		{"clip", web.Bytes, "hi", "*/*", web.JSON, `["PT2S","00000000-0000-0000-0000-000000000000"]`},
 		{"json", web.Bytes, "null", "*/*", web.Bytes, ""},
 		{"json", web.Bytes, `"cats"`, web.JSON, web.JSON, `"cats"`}, // This text is also base64.
 		{"json", web.Bytes, `"cats"`, "application/json, */*;q=0.5", web.JSON, `"cats"`},
-		{"same", web.JSON, `"aGk="`, web.Bytes, web.Bytes, "hi"},
+		{"same", web.JSON, `"aGk="`, web.Bytes, web.JSON, `"aGk="`},
 		{"same", web.JSON, "[1]", web.Bytes, web.JSON, "[1]"},
 	} {
 		resp, body := w.do("POST", "/v1/actors/media/"+c.endpoint, c.body, "Content-Type: "+c.sent, "Accept: "+c.accept)

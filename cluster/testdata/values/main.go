@@ -107,17 +107,17 @@ func (s subject) checkPayloads(sent reflect.Value) {
 }
 
 // checkJSON compares both directions with encoding/json. They may differ only for a type with a
-// struct that has no exported fields, where encoding/json can lose data.
+// struct that has no exported fields or with embedded ones, where encoding/json can lose data.
 func (s subject) checkJSON(sent reflect.Value) {
 	const way = "as JSON"
 	want, wantErr := try(func() ([]byte, error) { return json.Marshal(sent.Interface()) })
 	if wantErr == nil {
-		want = gojson.Reveal(gojson.MarkFloats(want, sent.Interface()))
+		want = gojson.Reveal(gojson.Correct(want, sent.Interface()))
 	}
 	want = []byte(strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(string(want))) // We do not write for HTML.
 	got, err := try(func() ([]byte, error) { return value.DecodeJSON(must(value.EncodeJSON(sent.Interface())), nil) })
 	switch {
-	case wantErr != nil && err != nil || err != nil && hasOpaque(s.typ):
+	case wantErr != nil && err != nil || err != nil && (hasOpaque(s.typ) || losesField(err)):
 		counts[way+": refused"]++
 		return
 	case !bytes.Equal(got, want) && (wantErr != nil || bytes.Contains(want, []byte("{}"))) && hasOpaque(s.typ):
@@ -131,10 +131,13 @@ func (s subject) checkJSON(sent reflect.Value) {
 	theirs, ours := reflect.New(s.typ), reflect.New(s.typ)
 	_, wantErr = try(func() ([]byte, error) { return nil, json.Unmarshal(want, theirs.Interface()) })
 	err = value.Decode(must(value.JSON(want).Encode(false)), ours.Interface(), false, nil)
-	if wantErr == nil && (err != nil && !hasOpaque(s.typ) || err == nil && string(choices(ours, nil)) != string(choices(theirs, nil))) {
+	if wantErr == nil && (err != nil && !hasOpaque(s.typ) && !losesField(err) || err == nil && string(choices(ours, nil)) != string(choices(theirs, nil))) {
 		s.fail("from JSON", sent, "%s became %x, %v, want %x", want, choices(ours, nil), err, choices(theirs, nil))
 	}
 }
+
+// losesField reports whether err refuses a field that encoding/json would drop.
+func losesField(err error) bool { return strings.Contains(err.Error(), gojson.AdviceForEmbedded) }
 
 // try returns a panic of f as an error. A method that is promoted from a nil pointer panics.
 func try(f func() ([]byte, error)) (data []byte, err error) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"reflect"
 	"slices"
@@ -32,6 +33,14 @@ type (
 	}
 	Job struct {
 		Limit time.Duration `json:"limit"`
+	}
+	Payment struct {
+		time.Time
+		Cents int
+	}
+	Host struct {
+		netip.Addr
+		Port int
 	}
 	Basket struct {
 		IDs    []int          `json:"ids"`

@@ -6,9 +6,12 @@ from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any, Optional
 from uuid import UUID
+
+from pydantic import Base64Bytes, BaseModel
 
 import tandem
 
@@ -38,6 +41,10 @@ class Job:
 class Basket:
     ids: list[int]
     counts: dict[str, int]
+
+
+class Encoded(BaseModel):
+    png: Base64Bytes
 
 
 class Color(Enum):

@@ -161,9 +161,6 @@ func isOfHandler(err error, actor identity.ActorID) bool {
 
 // call sends the next messages, and ends those that have succeeded. An error concerns the failed ones after them.
 func (d *delivery) call(ctx context.Context, c engine.Call) (failed int, err error) {
-	if d.format != tagged.FormatGo { // A pool assumes that for CBOR.
-		ctx = work.WithFormat(ctx, d.format)
-	}
 	count := min(d.window, d.pending)
 	if count == 1 || d.queue.plain == c.Actor.UUID {
 		if err = d.callOne(ctx, c); err == nil {
@@ -205,7 +202,7 @@ func (d *delivery) callOne(ctx context.Context, c engine.Call) error {
 		return form.Err
 	}
 	c.Arg = form.Arg
-	_, _, err = d.outbox.Node.Call(work.WithFormat(ctx, d.format), &c)
+	_, _, err = d.outbox.Node.Call(work.WithFormat(ctx, tagged.FormatGo), &c)
 	return err
 }
 

@@ -67,8 +67,6 @@ type Message struct {
 	Endpoint string
 	Arg      []byte    // The encoded argument. The outbox copies it.
 	JSON     *JSONForm // nil unless the argument differs for an endpoint that reads JSON.
-
-	Format string // That of the argument, which its call must name; see package tagged.
 }
 
 // A JSONForm is an argument as JSON, or why it has no such form.
@@ -135,8 +133,6 @@ type batch struct {
 	to       Target
 	endpoint string
 	carried  observe.Carried
-
-	format string // As in each of its messages.
 
 	isSealed bool              // It takes no more messages. The goroutine of the queue can then read it without the lock.
 	list     []byte            // The pending messages; see [engine.AppendItem].
@@ -220,7 +216,7 @@ func (o *Outbox) batchFor(q *queue, by ownerKey, to *Target, m *Message, carried
 		limit := min(maxBatchBytes, o.Node.Cfg.MaxMessage-batchOverhead)
 		isSameCall := b.endpoint == m.Endpoint && b.to.isLike(to) && b.carried.Equal(carried)
 		isOpen := b.owner.key == by && !b.isSealed
-		if isSameCall && isOpen && b.format == m.Format {
+		if isSameCall && isOpen {
 			if len(b.list)+len(m.Arg) <= limit {
 				return b
 			}
@@ -228,7 +224,7 @@ func (o *Outbox) batchFor(q *queue, by ownerKey, to *Target, m *Message, carried
 		}
 	}
 	q.added++
-	b := &batch{queue: q, number: q.added, to: *to, endpoint: m.Endpoint, carried: *carried, format: m.Format, list: buffer}
+	b := &batch{queue: q, number: q.added, to: *to, endpoint: m.Endpoint, carried: *carried, list: buffer}
 	b.element, b.created = q.batches.PushBack(b), time.Now()
 	o.own(b, by)
 	o.charge(b, batchOverhead)

@@ -29,26 +29,34 @@ func DecodeExactly(text []byte, into any, decode func(text []byte, into any) err
 // Check calls check for each part of text that has no parts itself, with the type that it has in t. It returns the first
 // error after the name of that part, so the text of the error must continue such a sentence.
 func Check(text []byte, t reflect.Type, check func(part []byte, t reflect.Type) error) error {
-	_, err := rewrite(text, t, func(part []byte, t reflect.Type) ([]byte, error) { return part, check(part, t) })
+	w := rewriter{change: func(part []byte, t reflect.Type) ([]byte, error) { return part, check(part, t) }}
+	_, err := w.rewrite(text, t)
 	return err
 }
 
 // Decode decodes text into the zero value that into points to. Beside what decode accepts, it accepts a duration in
-// ISO 8601, more forms of a time, and a whole float for an integer.
+// ISO 8601, more forms of a time, and a whole float for an integer. It refuses a member that an embedded field would make
+// the struct drop.
 //
 // Only a text that fails is searched for these, and decoded again. So the usual text costs nothing more.
 func Decode(text []byte, into any, decode func(text []byte, into any) error) error {
 	failure := decode(text, into)
 	v := reflect.ValueOf(into)
-	if failure == nil || v.Kind() != reflect.Pointer || v.IsNil() {
+	if v.Kind() != reflect.Pointer || v.IsNil() {
 		return failure
 	}
-	adapted, err := rewrite(text, v.Type(), adapt)
-	if adapted == nil {
-		return cmp.Or(err, failure)
+	if failure != nil {
+		adapted, err := (&rewriter{change: adapt}).rewrite(text, v.Type())
+		if adapted == nil {
+			return cmp.Or(err, failure)
+		}
+		v.Elem().SetZero() // The failed attempt has set some parts.
+		text, failure = adapted, decode(adapted, into)
 	}
-	v.Elem().SetZero() // The failed attempt has set some parts.
-	return decode(adapted, into)
+	if failure != nil || !needsReadCheck(v.Type()) {
+		return failure
+	}
+	return Check(text, v.Type(), checkRead)
 }
 
 // adapt is the [change] that gives a value the form in which package json reads it.
@@ -56,7 +64,7 @@ func adapt(text []byte, t reflect.Type) ([]byte, error) {
 	switch kind := t.Kind(); {
 	case string(text) == "null":
 		return text, nil
-	case t == reflect.TypeFor[time.Duration]():
+	case t == durationType:
 		return adaptDuration(text)
 	case t == reflect.TypeFor[time.Time]():
 		return adaptTime(text)
@@ -66,6 +74,8 @@ func adapt(text []byte, t reflect.Type) ([]byte, error) {
 		if f, err := strconv.ParseFloat(string(text), 64); isWhole && err == nil && strconv.FormatFloat(f, 'f', 0, 64) == string(digits) {
 			return digits, nil
 		}
+	case hasUnmarshaler(t):
+		return adaptOwn(text, t), nil
 	}
 	return text, nil
 }
@@ -125,13 +135,13 @@ func hasUnmarshaler(t reflect.Type) bool {
 // begins with the name of the value.
 type change func(text []byte, t reflect.Type) ([]byte, error)
 
-// rewrite applies c to each part of text, which is for the type t. It returns nil if nothing changes, or text is no JSON.
-func rewrite(text []byte, t reflect.Type, c change) ([]byte, error) {
+// rewrite applies the change to each part of text, which is for the type t. It returns nil if nothing changes, or text is no JSON.
+func (w *rewriter) rewrite(text []byte, t reflect.Type) ([]byte, error) {
 	r, ok := jsonwalk.NewReader(text)
 	if !ok {
 		return nil, nil
 	}
-	w := rewriter{Reader: r, change: c, out: make([]byte, 0, len(r.Rest))}
+	w.Reader, w.out = r, make([]byte, 0, len(r.Rest))
 	if err := w.copy(t); err != nil {
 		var path strings.Builder
 		for i := range w.path {
@@ -151,6 +161,8 @@ type rewriter struct {
 	change change
 	out    []byte
 	path   []string
+
+	entersAll bool // Whether it also looks at the parts of a type that has an UnmarshalJSON.
 }
 
 // copy copies the next value, which is for the type t. If t is nil, nothing reads that value.
@@ -164,7 +176,8 @@ func (w *rewriter) copy(t reflect.Type) error {
 	takesList := kind == reflect.Slice || kind == reflect.Array || kind == reflect.Interface
 	takesObject := kind == reflect.Map || kind == reflect.Struct || kind == reflect.Interface
 	isList, isObject := first == '[' && takesList, first == '{' && takesObject
-	if !isList && !isObject || hasUnmarshaler(t) {
+	hasParts := isList || isObject
+	if !hasParts || !w.entersAll && hasUnmarshaler(t) {
 		text, err := w.change(w.Value(), t)
 		w.out = append(w.out, text...)
 		return err

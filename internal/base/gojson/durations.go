@@ -1,97 +1,61 @@
 package gojson
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
-	"sync"
 	"time"
 )
 
-const (
-	// ownPackages begins the paths of the packages with Tandem's own messages. Their durations are options. If they pass on
-	// an argument, their sender names its format.
-	ownPackages = "github.com/tandem-actors/tandem/internal/"
-	// maxSearch ends the search in a value with a cycle, which has no JSON.
-	maxSearch = 10_000
-)
+var durationType = reflect.TypeFor[time.Duration]()
 
-var (
-	durationType = reflect.TypeFor[time.Duration]()
-	// mayHold maps a reflect.Type to whether its values can have a duration.
-	mayHold sync.Map
-)
-
-// HasDuration reports whether package json writes a [time.Duration] for a part of v. What a marshaler writes is not one.
-func HasDuration[T any](v T) bool {
-	// The first check keeps the usual arguments off the heap.
-	return mayHoldDuration(reflect.TypeFor[T]()) && hasDuration(reflect.ValueOf(v), maxSearch)
+// FormatDuration returns d in ISO 8601, such as "-P1DT12H0.5S". A bare number has no unit, and Python would take it for
+// seconds.
+//
+// Days are the largest unit, because readers disagree about years, and pydantic cannot read a million hours.
+func FormatDuration(d time.Duration) string {
+	const day = 24 * time.Hour
+	text, rest := []byte("P"), uint64(d)
+	if d < 0 {
+		text, rest = []byte("-P"), -rest
+	}
+	add := func(unit time.Duration, name string) {
+		if count := rest / uint64(unit); count > 0 {
+			text = fmt.Append(text, count, name)
+		}
+		rest %= uint64(unit)
+	}
+	add(day, "D")
+	if rest == 0 && d != 0 {
+		return string(text)
+	}
+	text = append(text, 'T')
+	add(time.Hour, "H")
+	add(time.Minute, "M")
+	if rest == 0 && d != 0 {
+		return string(text)
+	}
+	decimals := strings.TrimRight(fmt.Sprintf(".%09d", rest%1e9), ".0")
+	return string(fmt.Append(text, rest/1e9, decimals, "S"))
 }
 
-func hasDuration(v reflect.Value, levels int) bool {
-	if !v.IsValid() || !mayHoldDuration(v.Type()) {
-		return false
+// adaptOwn returns text for the type t, which has an UnmarshalJSON. Such a method usually hands its fields to package json,
+// which reads a duration only as a number. It gets numbers if it refuses text as it is.
+func adaptOwn(text []byte, t reflect.Type) []byte {
+	if text[0] != '{' && text[0] != '[' || readByMethod(text, t).IsValid() {
+		return text
 	}
-	if v.Kind() != reflect.Interface && hasMarshaler(v) {
-		return false
-	}
-	if levels--; levels < 0 || v.Type() == durationType {
-		return true
-	}
-	switch v.Kind() {
-	case reflect.Pointer, reflect.Interface:
-		return hasDuration(v.Elem(), levels)
-	case reflect.Struct:
-		for i := range v.NumField() {
-			if isWritten(v.Type().Field(i)) && hasDuration(v.Field(i), levels) {
-				return true
-			}
+	w := rewriter{entersAll: true, change: func(part []byte, t reflect.Type) ([]byte, error) {
+		if t != durationType {
+			return part, nil
 		}
-	case reflect.Map:
-		for entry := v.MapRange(); entry.Next(); {
-			if hasDuration(entry.Key(), levels) || hasDuration(entry.Value(), levels) {
-				return true
-			}
+		if number, err := adaptDuration(part); err == nil { // The method may know other forms.
+			return number, nil
 		}
-	default:
-		for i := range v.Len() {
-			if hasDuration(v.Index(i), levels) {
-				return true
-			}
-		}
+		return part, nil
+	}}
+	if adapted, _ := w.rewrite(text, t); adapted != nil { // This change never fails.
+		return adapted
 	}
-	return false
-}
-
-func mayHoldDuration(t reflect.Type) bool {
-	if known, ok := mayHold.Load(t); ok {
-		return known.(bool)
-	}
-	holds := searchType(t, map[reflect.Type]bool{})
-	mayHold.Store(t, holds)
-	return holds
-}
-
-// searchType is mayHoldDuration without a cache. The types in seen have been searched.
-func searchType(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] || strings.HasPrefix(t.PkgPath(), ownPackages) {
-		return false
-	}
-	seen[t] = true
-	switch t.Kind() {
-	case reflect.Map:
-		return searchType(t.Key(), seen) || searchType(t.Elem(), seen)
-	case reflect.Pointer, reflect.Slice, reflect.Array:
-		return searchType(t.Elem(), seen)
-	case reflect.Struct:
-		for field := range t.Fields() {
-			if isWritten(field) && searchType(field.Type, seen) {
-				return true
-			}
-		}
-	}
-	return t == durationType || t.Kind() == reflect.Interface
-}
-
-func isWritten(field reflect.StructField) bool {
-	return (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"
+	return text
 }

@@ -31,7 +31,7 @@ type (
 
 func (l level) MarshalJSON() ([]byte, error) { return json.Marshal(float64(l)) }
 
-func TestMarkFloats_leavesNoFloatAsAnInteger(t *testing.T) {
+func TestCorrect_leavesNoFloatAsAnInteger(t *testing.T) {
 	t.Parallel()
 	for want, v := range map[string]any{
 		`10.0`: 10.0,
@@ -45,7 +45,7 @@ func TestMarkFloats_leavesNoFloatAsAnInteger(t *testing.T) {
 		`[10,{"a":1},10]`:                                           []any{json.Number("10"), json.RawMessage(`{ "a": 1 }`), big.NewInt(10)},
 	} {
 		text, err := json.Marshal(v)
-		if got := Reveal(MarkFloats(text, v)); string(got) != want {
+		if got := Reveal(Correct(text, v)); string(got) != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}
 	}

@@ -55,6 +55,47 @@ func fieldNamed(t reflect.Type, name string) *field {
 	return &fields[i]
 }
 
+// unwritten caches [Unwritten]. The types of the program bound its size.
+var unwritten sync.Map
+
+// Unwritten returns the indexes of the fields that package json leaves out of the struct t, although no tag says so: those
+// whose name another field takes, and embedded structs of exported types that have only unexported fields.
+func Unwritten(t reflect.Type) (indexes [][]int) {
+	if known, ok := unwritten.Load(t); ok {
+		return known.([][]int)
+	}
+	fields := fieldsOf(t)
+	for i, f := range fields {
+		wins := func(g field) bool { return g.name == f.name && g.rank <= f.rank }
+		if slices.ContainsFunc(fields[:i], wins) || slices.ContainsFunc(fields[i+1:], wins) {
+			indexes = append(indexes, f.index)
+		}
+	}
+	for _, f := range reflect.VisibleFields(t) {
+		// Such a field is written, lies within one that is, or has one within it.
+		isRelated := func(g field) bool {
+			size := min(len(f.Index), len(g.index))
+			return slices.Equal(f.Index[:size], g.index[:size])
+		}
+		isStruct := f.Anonymous && f.IsExported() && Indirect(f.Type).Kind() == reflect.Struct
+		if isStruct && !isSkipped(t, f.Index) && !slices.ContainsFunc(fields, isRelated) {
+			indexes = append(indexes, f.Index)
+		}
+	}
+	unwritten.Store(t, indexes)
+	return indexes
+}
+
+// isSkipped reports whether a tag leaves out the field of t at index, or one that contains it.
+func isSkipped(t reflect.Type, index []int) bool {
+	for i := range index {
+		if t.FieldByIndex(index[:i+1]).Tag.Get("json") == "-" {
+			return true
+		}
+	}
+	return false
+}
+
 // A field is one that package json may set.
 type field struct {
 	name  string

@@ -32,7 +32,7 @@ func isZero(r *jsonwalk.Reader) bool {
 		return true
 	}
 	switch literal := r.Value(); string(literal) {
-	case `null`, `false`, `""`, `"0001-01-01T00:00:00Z"`, `"00000000-0000-0000-0000-000000000000"`:
+	case `null`, `false`, `""`, `"PT0S"`, `"0001-01-01T00:00:00Z"`, `"00000000-0000-0000-0000-000000000000"`:
 		return true
 	default:
 		return len(bytes.Trim(literal, "0.")) == 0

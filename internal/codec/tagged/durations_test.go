@@ -10,7 +10,7 @@ func FuzzIsFromGo_takesOnlyWhatAContentTypeCanCarry(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		own := DurationsAt([]Place{Place("").Below(text).Items().Keys()})
+		const own = "go-durations~.a%2Eb%20.*.!~.wait" // As release 0.7.0 has stored it.
 		if !IsFromGo(own) {
 			t.Errorf("the format %q is not known", own)
 		}

@@ -25,7 +25,7 @@ const (
 	FormatTags  = "tandem-values" // JSON with tags, which may be packed.
 
 	// FormatGoDurations is FormatGo for an argument whose integers are all a time.Duration, and so in nanoseconds.
-	// Without it, Python reads seconds, which programs for earlier releases send. Only the sender can tell; see [DurationsAt].
+	// Without it, Python reads seconds. Only release 0.7.0 writes it, and stores still have it.
 	FormatGoDurations = "go-durations"
 )
 

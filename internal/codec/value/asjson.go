@@ -3,11 +3,13 @@ package value
 import (
 	"bytes"
 	"cmp"
+	"encoding"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"math"
 	"reflect"
+	"time"
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/base/gojson"
@@ -33,8 +35,8 @@ func marshalJSON(v any) (text JSON, err error) {
 	if text, err = stdJSON(v); err != nil {
 		return nil, fmt.Errorf("value has no form in JSON: %w", err)
 	}
-	if s.hasWholeFloat {
-		text = gojson.MarkFloats(text, v)
+	if s.needsCorrection {
+		text = gojson.Correct(text, v)
 	}
 	return text, nil
 }
@@ -56,9 +58,9 @@ func stdJSON(v any) (text JSON, err error) {
 
 // A scanner searches a value for data that encoding/json would lose without an error.
 type scanner struct {
-	needsCBOR     bool // A part has a name or a form that encoding/json would not use.
-	hasWholeFloat bool // encoding/json would write a float as an integer.
-	isDepthOnly   bool // Check only the depth, and also inside types that have marshalers.
+	needsCBOR       bool // A part has a name or a form that encoding/json would not use.
+	needsCorrection bool // encoding/json would write a float or a duration as an integer.
+	isDepthOnly     bool // Check only the depth, and also inside types that have marshalers.
 }
 
 // held scans x, the content of an interface.
@@ -81,7 +83,9 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 	}
 	switch v.Kind() {
 	case reflect.Float32, reflect.Float64:
-		s.hasWholeFloat = s.hasWholeFloat || v.Float() == math.Trunc(v.Float())
+		s.needsCorrection = s.needsCorrection || v.Float() == math.Trunc(v.Float())
+	case reflect.Int64:
+		s.needsCorrection = s.needsCorrection || p.typ == durationType
 	case reflect.Interface:
 		return s.held(v.Interface(), levels-1)
 	case reflect.Pointer:
@@ -96,7 +100,7 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 		}
 	case reflect.Map:
 		for key, elem := range v.Seq2() {
-			err := s.value(key, p.key, levels-1)
+			err := s.key(key, p.key, levels-1)
 			if err == nil {
 				err = s.value(elem, p.elem, levels-1)
 			}
@@ -111,6 +115,9 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 			if !ok {
 				continue
 			}
+			if !s.isDepthOnly && f.isLostInJSON(part) {
+				return refuse("would lose its field %s in JSON, which has no name of its own there: %s", f.path, gojson.AdviceForEmbedded)
+			}
 			if f.extra == embedded || f.extra == noExtra && !f.omits(part) {
 				if err := s.value(part, f.plan, levels-1); err != nil {
 					return within(err, v, "."+f.path)
@@ -121,11 +128,50 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 	return nil
 }
 
+// key scans the key of a map.
+func (s *scanner) key(v reflect.Value, p *plan, levels int) error {
+	if s.isDepthOnly || p.writes&p.embedded&byText == 0 {
+		return s.value(v, p, levels)
+	}
+	return refusal(gojson.CheckKey(v))
+}
+
+// isLostInJSON reports whether v, the value of f, has data for which the JSON of the fields has no place.
+func (f *field) isLostInJSON(v reflect.Value) bool {
+	if f.extra == embedded {
+		v = reflect.Indirect(v)
+	}
+	hasNoName := f.extra == shadowed || f.extra == embedded
+	return hasNoName && v.IsValid() && !v.IsZero()
+}
+
+// writesItself reports whether a method of v writes its JSON.
+func writesItself(v reflect.Value, p *plan) bool {
+	hasMethod := p.typ.Implements(reflect.TypeFor[json.Marshaler]()) || p.typ.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	return p.writes&textual != 0 && (v.CanAddr() || hasMethod)
+}
+
+// checkPromoted refuses v, which a method writes, if that is the method of an embedded field and misses other fields.
+func checkPromoted(v reflect.Value, p *plan) error {
+	if p.embedded&textual == 0 {
+		return nil
+	}
+	return refusal(gojson.CheckPromoted(v))
+}
+
+// refusal returns an error of package gojson as one about a part. It may be nil.
+func refusal(err error) error {
+	if err == nil {
+		return nil
+	}
+	return refuse("%v", err)
+}
+
 // check examines v without its parts. isDone reports that the parts need no scan.
 func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
 	if p.writes&textual != 0 {
 		if writesItself(v, p) {
-			return true, nil
+			return true, checkPromoted(v, p)
 		}
 		if p.isOpaque { // encoding/json calls no method that needs a pointer, and would write {}.
 			s.needsCBOR = true
@@ -149,6 +195,9 @@ func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
 // forJSON writes v as CBOR that toJSON turns into the right JSON.
 func (e *encoder) forJSON(v reflect.Value, p *plan) error {
 	switch {
+	case p.typ == durationType:
+		e.text(gojson.FormatDuration(time.Duration(v.Int())))
+		return nil
 	case p.hasOnlyCBORForm() && p.typ != tagType:
 		m, data, err := firstWriter(v, p, p.writes&native)
 		if m == nil {
@@ -160,6 +209,9 @@ func (e *encoder) forJSON(v reflect.Value, p *plan) error {
 			return e.fields(v, p, nil)
 		}
 		return e.byKind(v, p)
+	}
+	if err := checkPromoted(v, p); err != nil {
+		return err
 	}
 	text, err := stdJSON(addressable(v).Addr().Interface())
 	e.WriteString(tagEmbedded)
@@ -222,6 +274,8 @@ func (d *decoder) jsonKey(key reflect.Value, p *plan) error {
 	case key.Kind() == reflect.String:
 		key.SetString(string(name))
 		return nil
+	case p.typ == durationType && !json.Valid(name): // It is not a number of nanoseconds.
+		return gojson.Unmarshal(Text(string(name)), key.Addr().Interface())
 	case p.typ == anyType:
 		key.Set(reflect.ValueOf(string(name)))
 		return nil

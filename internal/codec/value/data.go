@@ -111,12 +111,17 @@ func (u Undecoded) SentBytes() (data []byte, ok bool) {
 	if data, ok := taggedIn(u.payload); ok {
 		return data, true
 	}
-	if !u.IsBytes() && !bytes.HasPrefix(u.payload, []byte(base64Prefix)) {
+	item, isMarked := bytes.CutPrefix(u.payload, []byte(mark))
+	isByteString := isMarked && len(item) > 0 && item[0]>>5 == majorBytes // As for a named type of Go.
+	if !u.IsBytes() && !isByteString && !bytes.HasPrefix(u.payload, []byte(base64Prefix)) {
 		return nil, false
 	}
 	data, err := u.Bytes()
 	return data, err == nil
 }
+
+// IsNothing reports whether the sender has sent an empty struct.
+func (u Undecoded) IsNothing() bool { return string(u.payload) == string(Nothing) }
 
 // Bytes returns the value as [DecodeRaw] does, but never returns nil without an error.
 func (u Undecoded) Bytes() ([]byte, error) {
@@ -179,30 +184,6 @@ func (j JSON) FromBase64() (data []byte, ok bool) {
 		return nil, false
 	}
 	return data[:n], true
-}
-
-// TakeBase64 returns the bytes that [Base64] encoded in j. The caller must not use j after a success. It decodes j in
-// place, which saves a large allocation. After a failure, j is unchanged.
-func (j JSON) TakeBase64() (data []byte, ok bool) {
-	rest, ok := unquote(j)
-	if !ok || len(rest)%4 != 0 {
-		return nil, false
-	}
-	var decoded [pieceSize]byte
-	for data = j[:0]; len(rest) > 0; {
-		piece := rest[:min(len(rest), pieceSize/3*4)]
-		rest = rest[len(piece):]
-		n, err := strictBase64.Decode(decoded[:], piece)
-		// The decoder skips newlines, and only the last piece may have padding.
-		isPaddedEarly := len(rest) > 0 && n != pieceSize
-		if err != nil || strictBase64.EncodedLen(n) != len(piece) || isPaddedEarly {
-			text := Base64(data)
-			copy(j, text[:len(text)-1]) // This restores the part that was overwritten.
-			return nil, false
-		}
-		data = append(data, decoded[:n]...)
-	}
-	return data, true
 }
 
 // unquote returns text without its first and last byte, if both are quotes.

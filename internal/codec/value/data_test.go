@@ -65,10 +65,6 @@ func FuzzPlainString(f *testing.F) {
 		if ok && !bytes.Equal(Base64(data), text) {
 			t.Errorf("FromBase64(%q) = %q", text, data)
 		}
-		own := JSON(bytes.Clone(text))
-		if got, isOK := own.TakeBase64(); isOK != ok || !bytes.Equal(got, data) || !ok && !bytes.Equal(own, text) {
-			t.Errorf("TakeBase64(%q) = %q, %v, and leaves %q", text, got, isOK, own)
-		}
 		if data, ok := Base64(text).FromBase64(); !ok || !bytes.Equal(data, text) {
 			t.Errorf("%q comes back as %q, %v", text, data, ok)
 		}

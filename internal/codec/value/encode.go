@@ -354,7 +354,7 @@ func (e *encoder) key(v reflect.Value, p *plan, arrived map[any]bool) error {
 	}
 	start := e.Len()
 	var err error
-	if e.toJSON {
+	if e.toJSON && p.typ != durationType {
 		err = e.byKind(v, p)
 	} else {
 		err = e.value(v, p)

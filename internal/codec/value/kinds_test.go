@@ -295,7 +295,7 @@ func TestEncodeJSON_isWhatEncodingJSONWrites(t *testing.T) {
 		map[time.Time]int{noon: 1},
 		[2]byte{1, 2},
 		struct{ Shape fmt.Stringer }{time.May},
-		event{noon, "a"},
+		event{Time: noon},
 		&counted{Name: "a", hits: map[string]int{}}, nil,
 		must(structpb.NewValue([]any{1})), timestamppb.New(noon), big.NewRat(1, 3),
 	} {

@@ -42,6 +42,16 @@ func HasJSONForm(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+ma
 // IsJSON reports whether data is a payload in JSON.
 func IsJSON(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+tagEmbedded)) }
 
+// IsBinary reports whether only CBOR shows that a value of type t is bytes. That holds for a named slice of them, but not for
+// a []byte, which is always raw. t may be nil.
+func IsBinary(t reflect.Type) bool {
+	if t == nil || t == bytesType {
+		return false
+	}
+	p := planOf(indirect(t))
+	return p.writes&textual == 0 && (p.base == bytesType || p.writes&byBinary != 0)
+}
+
 // Nothing is the payload of an empty struct.
 var Nothing = []byte(mark + "\xa0")
 

@@ -50,12 +50,13 @@ const (
 func (p *plan) has(t traits) bool { return p.traits&t != 0 }
 
 var (
-	anyType    = reflect.TypeFor[any]()
-	bytesType  = reflect.TypeFor[[]byte]()
-	timeType   = reflect.TypeFor[time.Time]()
-	bigType    = reflect.TypeFor[big.Int]()
-	tagType    = reflect.TypeFor[cbor.Tag]()
-	numberType = reflect.TypeFor[json.Number]()
+	anyType      = reflect.TypeFor[any]()
+	bytesType    = reflect.TypeFor[[]byte]()
+	timeType     = reflect.TypeFor[time.Time]()
+	durationType = reflect.TypeFor[time.Duration]()
+	bigType      = reflect.TypeFor[big.Int]()
+	tagType      = reflect.TypeFor[cbor.Tag]()
+	numberType   = reflect.TypeFor[json.Number]()
 )
 
 // basicTypes has the predeclared type of each kind that can be sent.
@@ -223,7 +224,8 @@ func (p *plan) jsonTraits() (own traits) {
 	}
 	isByteArray := p.base == bytesType && p.typ.Kind() == reflect.Array
 	hasTimeKeys := p.key != nil && p.key.typ == timeType
-	differsByType := isByteArray || hasTimeKeys || p.typ == numberType
+	isOtherNumber := p.typ == numberType || p.typ == durationType
+	differsByType := isByteArray || hasTimeKeys || isOtherNumber
 	differsByMethods := p.writes&(native|textual) != 0 && !p.hasOnlyCBORForm()
 	differsByFields := p.hasQuoted || p.hasExtras
 	if differsByType || differsByMethods || differsByFields {
