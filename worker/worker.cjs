@@ -1229,7 +1229,9 @@ function hasItems(value) {
  * @param {Record<string, Endpoint>} endpoints
  * @param {{binary?: boolean}} [options] With binary, bytes from a caller arrive as a Buffer instead of base64 text.
  */
-function serve(endpoints, { binary = false } = {}) {
+function serve(endpoints, { binary = false, ...rest } = {}) {
+  const [unknown] = Object.keys(rest);
+  if (unknown) throw new TypeError(`serve has no option ${unknown}; it takes { binary }`);
   if (!process.env.TANDEM_WORKER) {
     throw new Error("not started by a node: add the program to a pool, or test it with: tandem worker check COMMAND");
   }

@@ -27,11 +27,11 @@ var pythonLayers = []clientLayer{
 }
 
 var typeScriptLayers = []clientLayer{
-	{"base", "errors iterators json loss middleware offline page parent platform streams upload waiting"},
+	{"base", "errors iterators json loss middleware offline options page parent platform streams upload waiting"},
 	{"files", "changes decide folder manifest patterns tar"},
 	{"gateway", "connection frames gateway https learned outage pin route saved search token trace trust undici user"},
 	{"jobs", "batches find input job map programs queue repeat runs schedules start typed work"},
-	{"entry", "client disk index testing"},
+	{"entry", "client disk index names testing"},
 }
 
 func TestClientLayers_importsGoDown(t *testing.T) {

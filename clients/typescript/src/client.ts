@@ -5,6 +5,8 @@ import { Gateway } from "./gateway.js";
 import type { CancelOptions, Job, Output } from "./job.js";
 import { Manifest } from "./manifest.js";
 import { map, type MapOptions } from "./map.js";
+import * as names from "./names.js";
+import { checkOptions } from "./options.js";
 import type { Parent } from "./parent.js";
 import {
   type Attempts, complete, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
@@ -49,6 +51,8 @@ export type MapCallOptions = MapOptions & Pick<WorkOptions, "timeout" | "onBehal
 /**
  * Runs work in a cluster, through a gateway. One client serves any number of jobs at once, and needs no closing.
  *
+ * The constructor and each method throw a TypeError for an option that they do not have.
+ *
  * The constructor chooses the cluster, and throws a TypeError if it finds none or a saved file is damaged. It uses no
  * local or saved cluster if `$TANDEM_CLUSTER` or `$REGISTRAR_ADDR` is set, because these may mean another one. A new
  * saved token applies within a second. A client that has found `tandem local` finds it again after a restart. If the
@@ -73,6 +77,7 @@ export class Client {
 
   constructor(options: ClientOptions = {}) {
     if (typeof options !== "object" || options instanceof URL) throw new TypeError("write new Client({ url })");
+    checkOptions("new Client", options, names.client);
     this.#route = new Route(options);
   }
 
@@ -106,6 +111,7 @@ export class Client {
    * `toJSON` applies, an object travels as its public fields, and `undefined` is left out or becomes null.
    */
   async call<Result = unknown>(target: Target, arg?: unknown, options: CallOptions = {}): Promise<Result> {
+    checkOptions("call", options, names.call);
     return call(this.#gateway(options), this.#parent(), target, arg, options);
   }
 
@@ -115,7 +121,7 @@ export class Client {
     arg?: unknown,
     options: StreamOptions = {},
   ): Promise<Job<Value, Result>> {
-    refusePreset(options, "a stream is not queued, so it cannot have atLeastOnce; use start and attach");
+    checkOptions("stream", options, names.stream);
     return openWork(this.#gateway(options), actorRequest(target, arg), this.#parent(), options);
   }
 
@@ -127,6 +133,7 @@ export class Client {
    * Unavailable with the code `no-storage`.
    */
   async exec(pool: Pool, args: readonly string[] = [], options: ExecOptions = {}): Promise<Completed> {
+    checkOptions("exec", options, names.exec);
     const hasInput = options.input !== undefined;
     const manifest = options.into && new Manifest(options.fetch, options.into);
     const open = async (signal: AbortSignal): Promise<Attempts> => {
@@ -144,7 +151,8 @@ export class Client {
 
   /** Starts the program of a pool. Without `input`, its standard input stays open for `send` and `endInput`. */
   async spawn(pool: Pool, args: readonly string[] = [], options: SpawnOptions = {}): Promise<Job<Output, Exit>> {
-    return this.#spawn(pool, args, { ...options, fetch: undefined }, true);
+    checkOptions("spawn", options, names.spawn);
+    return this.#spawn(pool, args, options, true);
   }
 
   #spawn(
@@ -183,8 +191,8 @@ export class Client {
     inputs: Inputs<Input>,
     options: MapCallOptions = {},
   ): AsyncGenerator<Result | Error, void> {
+    checkOptions("map", options, names.map);
     const { timeout, onBehalfOf } = options;
-    refusePreset(options, "map takes no atLeastOnce; give it a function that passes the option to call");
     if (typeof work === "function") {
       if (onBehalfOf !== undefined) throw new TypeError("onBehalfOf is for an endpoint; a function passes it to its calls");
       return map(work, inputs, options);
@@ -198,6 +206,7 @@ export class Client {
    * `queue` at once.
    */
   async start(target: Target, arg?: unknown, options: runs.StartOptions = {}): Promise<runs.Run> {
+    checkOptions("start", options, names.start);
     return runs.start(this.#gateway(options), actorRequest(target, arg), this.#parent(), options);
   }
 
@@ -207,6 +216,7 @@ export class Client {
     args: readonly string[] = [],
     options: runs.StartOptions & ProgramOptions = {},
   ): Promise<runs.Run> {
+    checkOptions("startExec", options, names.startExec);
     const { merge, env, dir } = options;
     const request = programRequest(pool, args, { merge, env, dir }, false);
     return runs.start(this.#gateway(options), request, this.#parent(), options);
@@ -214,11 +224,13 @@ export class Client {
 
   /** Lists runs, the newest first. */
   async runs(filter: runs.RunFilter = {}): Promise<runs.RunList> {
+    checkOptions("runs", filter, names.filter);
     return runs.list(this.#gateway(), filter);
   }
 
   /** Returns a run as it is now. */
   async getRun<Result = unknown>(run: RunID, options: { signal?: AbortSignal } = {}): Promise<runs.Run<Result>> {
+    checkOptions("getRun", options, ["signal"]);
     const gateway = this.#gateway();
     return gateway.json({ method: "GET", path: ["runs", idOf(run)], signal: options.signal, deadline: gateway.briefDeadline() });
   }
@@ -228,11 +240,13 @@ export class Client {
    * reach any run, also by a part of its id, so pass an id from a browser to this one first.
    */
   async findRun<Result = unknown>(target: Target, id: string, options: { signal?: AbortSignal } = {}): Promise<runs.Run<Result>> {
+    checkOptions("findRun", options, ["signal"]);
     return await findRun(this.#gateway(), target, id, options.signal) as runs.Run<Result>;
   }
 
   /** Returns a run when it is over, however it has ended. */
   async wait<Result = unknown>(run: RunID, options: runs.WaitOptions = {}): Promise<runs.Run<Result>> {
+    checkOptions("wait", options, ["tree", "timeout", "signal"]);
     return runs.wait(this.#gateway(), idOf(run), this.#parent(), options);
   }
 
@@ -241,6 +255,7 @@ export class Client {
     run: RunID,
     options: runs.AttachOptions = {},
   ): Promise<Job<Value, Result>> {
+    checkOptions("attach", options, names.attach);
     return runs.attach(this.#gateway(options), idOf(run), this.#parent(), options);
   }
 
@@ -249,32 +264,38 @@ export class Client {
   /** Cancels the run, batch or job with that id, and waits for its end. */
   cancel(run: RunID, options?: CancelRunOptions): Promise<void>;
   async cancel(run: RunID, options: CancelRunOptions = {}): Promise<unknown> {
+    checkOptions("cancel", options, ["reason", "kill", "tree", "chain", ...names.request]);
     const answer = await runs.cancel(this.#gateway(options), idOf(run), options, options.signal);
     return options.tree === undefined && !options.chain ? undefined : { canceled: answer.descendants ?? 0, goOn: answer.go_on ?? 0 };
   }
 
   /** Queues the job of an ended run again, and returns the new run. A second call returns the same one. */
   async retry(run: RunID, options: Omit<batches.RetryOptions, "by" | "dryRun"> = {}): Promise<runs.Run> {
+    checkOptions("retry", options, [...names.retry, ...names.request]);
     return batches.retryRun(this.#gateway(options), idOf(run), options);
   }
 
   /** Counts the runs of the batch that has this id or label. */
   async getBatch(batch: string, options: batches.BatchOptions = {}): Promise<batches.Batch> {
+    checkOptions("getBatch", options, names.owned);
     return batches.get(this.#gateway(options), batch, options);
   }
 
   /** Keeps the queued runs of a batch from beginning. Those that have begun go on. */
   async pauseBatch(batch: string, options: batches.BatchOptions = {}): Promise<batches.Batch> {
+    checkOptions("pauseBatch", options, names.owned);
     return batches.change(this.#gateway(options), batch, "pause", options);
   }
 
   /** Lets the runs of a paused batch begin. */
   async resumeBatch(batch: string, options: batches.BatchOptions = {}): Promise<batches.Batch> {
+    checkOptions("resumeBatch", options, names.owned);
     return batches.change(this.#gateway(options), batch, "resume", options);
   }
 
   /** Sets how many runs of a batch may work at once. 0 removes the limit. */
   async limitBatch(batch: string, atOnce: number, options: batches.BatchOptions = {}): Promise<batches.Batch> {
+    checkOptions("limitBatch", options, names.owned);
     return batches.change(this.#gateway(options), batch, "limit", options, atOnce);
   }
 
@@ -283,48 +304,51 @@ export class Client {
    * it has that many. It waits for missing runs until 15 seconds after the last start, or after the last such call.
    */
   async setBatchSize(batch: string, size: number, options: Omit<batches.BatchOptions, "by"> = {}): Promise<void> {
+    checkOptions("setBatchSize", options, names.request);
     return batches.setSize(this.#gateway(options), batch, size, options.signal);
   }
 
   /** Queues the failed runs of a batch again. A second call queues no job twice. The result says what it skipped. */
   async retryBatch(batch: string, options: batches.RetryOptions = {}): Promise<batches.Retried> {
+    checkOptions("retryBatch", options, [...names.retry, "dryRun", ...names.owned]);
     return batches.retry(this.#gateway(options), batch, options);
   }
 
   /** Lists schedules, with their next and last runs. `name` selects those with exactly that name. */
   async schedules(options: schedules.ScheduleOptions & { name?: string } = {}): Promise<schedules.Schedule[]> {
+    checkOptions("schedules", options, ["name", ...names.owned]);
     return schedules.list(this.#gateway(options), options);
   }
 
   /** Has the cluster queue runs of an endpoint at certain times. It replaces a schedule of yours with that name. */
   async addSchedule(name: string, target: Target, options: schedules.AddScheduleOptions): Promise<schedules.Schedule> {
+    checkOptions("addSchedule", options, names.schedule);
     return schedules.add(this.#gateway(options), name, target, options);
   }
 
   /** Keeps a schedule from queuing runs. */
   async pauseSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
+    checkOptions("pauseSchedule", options, names.owned);
     return schedules.change(this.#gateway(options), name, "pause", options);
   }
 
   /** Lets a paused schedule go on. */
   async resumeSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
+    checkOptions("resumeSchedule", options, names.owned);
     return schedules.change(this.#gateway(options), name, "resume", options);
   }
 
   /** Queues a run of a schedule now. `last_run` of the result is its id. */
   async runSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
+    checkOptions("runSchedule", options, names.owned);
     return schedules.change(this.#gateway(options), name, "run", options);
   }
 
   /** Removes a schedule. */
   async removeSchedule(name: string, options: schedules.ScheduleOptions = {}): Promise<schedules.Schedule> {
+    checkOptions("removeSchedule", options, names.owned);
     return schedules.remove(this.#gateway(options), name, options);
   }
-}
-
-/** Keeps plain JavaScript from relying on retries that it would not get. */
-function refusePreset(options: object, message: string): void {
-  if ((options as QueueOptions).atLeastOnce) throw new TypeError(message);
 }
 
 async function call<Result>(
@@ -335,12 +359,12 @@ async function call<Result>(
   options: CallOptions,
 ): Promise<Result> {
   const { key, signal, timeout, instance, onInstance, onLog } = options;
-  const { unique } = options as runs.StartOptions;
-  if (unique !== undefined) throw new TypeError("unique is for a run, which others may share; use start and wait");
   const plain = actorRequest(target, arg);
-  const request = withQueueOptions(plain, { ...options, id: undefined, atOnce: undefined });
+  const request = withQueueOptions(plain, options);
   const isQueued = request.query?.ordered ?? request.query?.background;
-  request.query = { ...request.query, call: isQueued, lost_after: isQueued && runs.leaseOf(options) };
+  const lease = runs.leaseOf(options);
+  if (lease && !isQueued) throw new TypeError("lostAfter is for a queued call; add an option of the queue, such as retries");
+  request.query = { ...request.query, call: isQueued, lost_after: lease };
   request.headers = { ...request.headers, "Idempotency-Key": key, "X-Tandem-No-Input": isQueued ? "true" : undefined };
   const job = await openWork<unknown, Result>(gateway, request, parent, { signal, timeout, instance, onInstance, onLog });
   if (!job.isStream || isQueued) return job.result();

@@ -7,6 +7,7 @@ import { Input, InputClosed } from "./input.js";
 import { leavable } from "./iterators.js";
 import { fromBase64 } from "./json.js";
 import { ignoreUncaughtCancels } from "./middleware.js";
+import { checkOptions } from "./options.js";
 import { pageLeft } from "./page.js";
 import { isBrowser } from "./platform.js";
 import { type Source, toBytes } from "./streams.js";
@@ -199,6 +200,7 @@ export class Job<Value = unknown, Result = unknown> implements AsyncIterable<Val
 
   /** Cancels the work, and waits for its end. A loop over the job, and result, then throw Canceled. */
   async cancel(options: CancelOptions = {}): Promise<void> {
+    checkOptions("cancel", options, ["reason", "kill", "tree", "chain"]);
     if (this.#outcome && !this.#spec.isRun && !(options.tree || options.chain)) return;
     await this.#cancel(options);
   }

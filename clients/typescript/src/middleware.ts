@@ -4,6 +4,7 @@ import type { AsyncLocalStorage } from "node:async_hooks";
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { Canceled } from "./errors.js";
+import { checkOptions } from "./options.js";
 import { builtin, hasBuiltins } from "./platform.js";
 
 const gone = "the visitor has left";
@@ -84,10 +85,9 @@ export function middleware(first: object, second: object, next?: () => void): Pr
 
 /** Returns `middleware` with options, as in `app.use(middlewareWith({ cancelWaits: true }))`. */
 export function middlewareWith(options: MiddlewareOptions): typeof middleware {
-  const { cancelWaits = false, ...unknown } = options;
-  if (typeof cancelWaits !== "boolean" || Object.keys(unknown).length > 0) { // A framework may have passed its request.
-    throw new TypeError("middlewareWith takes only cancelWaits, true or false: app.use(middlewareWith({ cancelWaits: true }))");
-  }
+  checkOptions("middlewareWith", options, ["cancelWaits"]);
+  const { cancelWaits = false } = options;
+  if (typeof cancelWaits !== "boolean") throw new TypeError("cancelWaits is true or false");
   return ((first: object, second: object, next?: () => void) => handle(new Visit(cancelWaits), first, second, next)) as typeof middleware;
 }
 

@@ -5,6 +5,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { Progress } from "./frames.js";
 import { parse, stringify } from "./json.js";
 import { offline, type Recorder } from "./offline.js";
+import { checkOptions } from "./options.js";
 import { idOf, type RunID } from "./queue.js";
 import { newRunId } from "./start.js";
 
@@ -94,6 +95,7 @@ export async function record(test: (recorded: Recorded) => unknown): Promise<Rec
 
 /** Is like `record`, and gives test a job: `const { queued } = await withJob({ attempt: 2 }, (job) => ingest(arg, job))`. */
 export async function withJob(options: TestJobOptions, test: (job: TestJob) => unknown): Promise<TestJob> {
+  checkOptions("withJob", options, ["function", "attempt", "retries", "tick", "after", "id", "caller", "input"]);
   const { attempt = 1, retries = attempt - 1, tick, after, id = newRunId(), caller = "test", input = [] } = options;
   if (!(attempt >= 1 && attempt <= retries + 1)) throw new RangeError(`attempt counts from 1 to retries + 1, unlike ${attempt}`);
   const control = new AbortController();
@@ -124,7 +126,9 @@ export async function withJob(options: TestJobOptions, test: (job: TestJob) => u
 
 const isCount = (n: unknown): boolean => typeof n === "number" && n >= 0 && n <= Number.MAX_SAFE_INTEGER;
 
-function afterOf({ results = [], error }: NonNullable<TestJobOptions["after"]>): TestJob["after"] {
+function afterOf(after: NonNullable<TestJobOptions["after"]>): TestJob["after"] {
+  checkOptions("after", after, ["results", "error"]);
+  const { results = [], error } = after;
   const [id, json] = [newRunId(), stringify(results, "results")];
   const failure = error && Object.assign(error, { id, state: error.state ?? "error" });
   const all = <T>(): Promise<T[]> => (failure ? Promise.reject(failure) : Promise.resolve(parse(json) as T[]));

@@ -245,7 +245,7 @@ for (const [name, answer, read] of [
 }
 
 test("middlewareWith refuses what is no option", () => {
-  for (const options of [{ cancelWait: true }, { cancelWaits: "false" }]) assert.throws(() => middlewareWith(options), /takes only cancelWaits/);
+  for (const options of [{ cancelWait: true }, { cancelWaits: "false" }]) assert.throws(() => middlewareWith(options), /^TypeError: .*cancelWaits/);
 });
 
 test("a visitor may have left before the middleware", async (t) => {
