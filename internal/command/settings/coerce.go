@@ -34,6 +34,9 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 		n.Style = 0
 		return nil
 	}
+	if err := p.keepItems(name, n); err != nil {
+		return err
+	}
 	if v, ok := reflect.TypeAssert[selfDecoder](reflect.New(t)); ok { // The type decides which forms it takes.
 		if err := n.Decode(v); err != nil {
 			return p.valueError(name, n, &formatError{"it has the wrong form", err.Error()})
@@ -62,6 +65,8 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 				err = p.coerce(name+"."+key.Value, value, t.Elem(), "")
 			case value.Kind != yaml.ScalarNode:
 				err = p.valueError(name+"."+key.Value, value, &formatError{"it is not a single value", "give one value"})
+			default:
+				*value = *asWord(value)
 			}
 			if err != nil {
 				return err

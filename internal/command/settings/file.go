@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/tandem-actors/tandem/internal/base/textfile"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -62,9 +62,9 @@ func readLimited(path string) ([]byte, error) {
 	return text, err
 }
 
-// decode reads the keys and sections in text, which is the YAML of the file at path.
-func decode(path string, text []byte, keys []Key, sections map[string]any) (*File, error) {
-	f := &File{path: path}
+// decode reads the keys and sections in data, which is the YAML of the file at path.
+func decode(path string, data []byte, keys []Key, sections map[string]any) (*File, error) {
+	f, text := &File{path: path}, textfile.Decode(data)
 	root, err := parse(text)
 	if err != nil {
 		return nil, syntaxError(path, text, err)
@@ -73,12 +73,15 @@ func decode(path string, text []byte, keys []Key, sections map[string]any) (*Fil
 	if f.empty = root == nil; f.empty {
 		return f, nil
 	}
+	if err := p.keepTyped(root, linesOf(text)); err != nil {
+		return nil, err
+	}
 	return f, p.mapping(root, "")
 }
 
 // parse returns the mapping in text, or nil if text is empty.
-func parse(text []byte) (*yaml.Node, error) {
-	d := yaml.NewDecoder(bytes.NewReader(text))
+func parse(text string) (*yaml.Node, error) {
+	d := yaml.NewDecoder(strings.NewReader(text))
 	var doc yaml.Node
 	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
 		return nil, nil
@@ -214,6 +217,12 @@ func (p *parser) unknown(key *yaml.Node, name string, known []string) error {
 // value reads the value of a key. A key without a value counts as absent. The items of a list are joined by commas, as
 // its flag takes them.
 func (p *parser) value(name string, n *yaml.Node) error {
+	if before, ok := p.find(name); ok { // YAML takes limits.buffer for another key than buffer below limits.
+		return cli.Errorf(cli.Usage, "remove one of the two", "%s: %s is set in line %d, too", p.at(n.Line), name, before.line)
+	}
+	if err := p.keepItems(name, n); err != nil {
+		return err
+	}
 	text, ok := scalarText(n, ",")
 	if !ok {
 		return cli.Errorf(cli.Usage, "give one value, or a list like [a, b]", "%s: %s cannot have keys below it", p.at(n.Line), name)

@@ -5,10 +5,10 @@ import (
 	"math"
 	"reflect"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/base/duration"
 	"github.com/tandem-actors/tandem/internal/base/lazy"
@@ -56,7 +56,7 @@ func normalize(text, kind string) (string, error) {
 		}
 		return "", &formatError{fmt.Sprintf("%q is not a duration", text), "write it like 1.5s, 500ms or 2m"}
 	case "stringSlice":
-		parts := strings.Split(text, ",")
+		parts := itemBreak().Split(text, -1)
 		for i := range parts {
 			parts[i] = strings.TrimSpace(parts[i])
 		}
@@ -64,6 +64,9 @@ func normalize(text, kind string) (string, error) {
 	}
 	return text, nil
 }
+
+// itemBreak matches what separates the items of a list in one text. A flag would drop all lines but the first.
+var itemBreak = lazy.Regexp(`\s*[,\n]\s*`)
 
 // kindOf returns the kind for [normalize] of a value that is decoded into a t.
 func kindOf(t reflect.Type) string {
@@ -106,17 +109,16 @@ var invalidLines = []struct {
 
 // syntaxError returns the usage error for err, a YAML syntax error in the file at path. It names the first line that
 // matches invalidLines or is not UTF-8, if there is one.
-func syntaxError(path string, text []byte, err error) error {
+func syntaxError(path, text string, err error) error {
 	number := 0
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+	for line := range strings.Lines(text) {
 		number++
 		for _, s := range invalidLines {
 			if s.line.MatchString(line) {
 				return cli.Errorf(cli.Usage, s.hint, "%s:%d: %s: %w", path, number, s.what, err)
 			}
 		}
-		// Package yaml also reads UTF-16, whose byte order mark contains 0xff. Such a file is not at fault.
-		if isUTF16 := slices.Contains(text[:min(2, len(text))], 0xff); !isUTF16 && strings.ToValidUTF8(line, "") != line {
+		if !utf8.ValidString(line) {
 			return cli.Errorf(cli.Usage, "save the file as UTF-8", "%s:%d: the line is not UTF-8", path, number)
 		}
 	}
