@@ -125,7 +125,7 @@ var owners = map[string][]string{
 	"text/template":                     nil,
 	"github.com/creack/pty":             {"internal/testkit/terminal"},
 	"golang.org/x/term":                 {"internal/testkit/terminal", "internal/base/logging", "internal/command/batch", "internal/command/cli", "internal/command/node", "internal/command/registrar", "examples/search"},
-	"golang.org/x/text":                 {"internal/base/textfile"},
+	"golang.org/x/text":                 {"internal/base/textfile", "internal/command/batch"},
 }
 
 // pure lists the state machines, and impure what they may not import: they have

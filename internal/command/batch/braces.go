@@ -113,7 +113,7 @@ func (t *Template) checkOther(p piece, first []string) (mistake *cli.Error, isCe
 	inner, escape := p.inner(), hintEscape(p.text)
 	name, part := cutPart(inner)
 	_, isNumber := columnNumber(name)
-	isVariable := strings.HasSuffix(p.before, "$") // Think of ${PATH}.
+	isVariable := p.isVariable()
 	switch {
 	case inner == "%":
 		return cli.Errorf(cli.Usage, "the program finds the number of its worker in $TANDEM_WORKER_SLOT; "+escape, "{%%} is no placeholder here"), true
@@ -141,15 +141,12 @@ func (t *Template) checkOther(p piece, first []string) (mistake *cli.Error, isCe
 	return cli.Errorf(cli.Usage, fmt.Sprintf("it has %.300s; %s", cli.Verbatim(fmt.Sprintf("%q", t.names)), escape), "%s: the header has no such column", p.text), isCertain
 }
 
-var wordBreaks = strings.NewReplacer(" ", "", "\u00a0", "", "_", "", "-", "")
-
 // nearest returns the index of the name that text most likely misspells, or -1.
 func nearest(names []string, text string) int {
-	plain := func(s string) []rune { return []rune(wordBreaks.Replace(strings.ToLower(s))) }
-	typed := plain(text)
+	typed := []rune(plainName(text))
 	found, least := -1, min(2, len(typed)/4)+1
 	for i, name := range names {
-		if name := plain(name); len(name) > 0 && max(len(name)-len(typed), len(typed)-len(name)) < least {
+		if name := []rune(plainName(name)); len(name) > 0 && max(len(name)-len(typed), len(typed)-len(name)) < least {
 			if d := editDistance(name, typed); d < least {
 				found, least = i, d
 			}

@@ -1,6 +1,8 @@
 package batch
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -31,7 +33,7 @@ func (t *table) likelySeparator() string {
 
 // separatorOf returns a usual separator that t does not use, and that gives n of the first rows one width, or "".
 func (t *table) separatorOf(n int) string {
-	for _, sep := range []string{"\t", ";", ",", "|"} {
+	for _, sep := range usualSeparators {
 		// If the rows have columns already, only a comma is in doubt, because it is often in a cell, as in 1,5.
 		isPlausible := len(t.first) <= 1 || t.splitter.sep == "," && sep != "|"
 		if t.splitter.isSeparator(sep) || !isPlausible {
@@ -69,16 +71,11 @@ func (t *table) flagsForCSV() string {
 	return "--csv"
 }
 
-// checkSeparator refuses a list that seems to have another separator than the default one.
-func (t *table) checkSeparator() error {
-	if sep := t.otherSeparator(); sep != "" && !t.isChosen {
-		return cli.Errorf(cli.Usage, t.hintSeparator(sep)+"; otherwise give "+colsepFlag(t.splitter.sep),
-			"line %d, %.100q: the columns seem to be separated by %q, not by %q", t.rows[0].Line, t.rows[0].Text, sep, t.splitter.sep)
-	}
-	if sep := t.likelySeparator(); sep != "" && len(t.first) == 1 {
+// checkSeparator warns of a single column that seems to be several.
+func (t *table) checkSeparator() {
+	if sep := t.likelySeparator(); sep != "" && len(t.first) == 1 && !t.usesNames() {
 		t.warn("line %d has only 1 column; %s", t.rows[0].Line, t.hintSeparator(sep))
 	}
-	return nil
 }
 
 // tableStart returns the line of the first of the widest rows, if there are several, and only narrower rows are
@@ -115,16 +112,40 @@ func (t *table) secondRow() Item {
 	return Item{}
 }
 
-// checkTitle warns of a header that looks like a title. One that has the name of a placeholder is not in doubt.
+// checkTitle warns of a first row that looks like a title. One that has the name of a placeholder is not in doubt.
 func (t *table) checkTitle() {
-	if !t.Format.Header || t.usesNames() {
-		return
-	}
 	top, second := t.rows[0], t.secondRow()
-	isApart := second.Line > top.Line+1+max(strings.Count(top.Text, "\n"), strings.Count(top.Text, "\r"))
-	if isApart || second.Line > 0 && strings.HasPrefix(strings.TrimPrefix(top.Text, `"`), "# ") {
+	isApart := second.Line > top.lastLine()+1
+	switch {
+	case t.usesNames() || second.Line == 0:
+		return
+	case t.Format.Header && (isApart || top.isComment()):
 		t.warn("line %d, %.100q, is taken for the header, but may be a title; %s", top.Line, top.Text, hintTitle(second.Line))
+	case isApart && filled(t.first) == 1 && filled(t.cells(second)) > 1:
+		t.warn("line %d, %.100q, runs as a job, but may be a title; %s", top.Line, top.Text, hintTitle(second.Line))
 	}
+}
+
+// checkLines warns of what a list without columns hardly means to give its jobs.
+func (t *Template) checkLines(items []Item) (warnings []string) {
+	if i := slices.IndexFunc(items, func(item Item) bool { return isGarbled(item.Text) }); i >= 0 {
+		warnings = append(warnings, garbled(items[i]))
+	}
+	i := slices.IndexFunc(items, func(item Item) bool { return strings.TrimSpace(item.Text) != item.Text })
+	if i >= 0 && t.JSON != "{}" {
+		warnings = append(warnings, fmt.Sprintf("line %d: the spaces around %.40q reach the job; if they are not meant, remove them", items[i].Line, items[i].Text))
+	}
+	return warnings
+}
+
+// isGarbled reports whether text is not UTF-8, or has the mark of a character that could not be decoded.
+func isGarbled(text string) bool { return strings.ContainsRune(text, utf8.RuneError) }
+
+func garbled(item Item) string {
+	if utf8.ValidString(item.Text) {
+		return fmt.Sprintf("line %d has a character that was lost in decoding, U+FFFD; save the list again, as UTF-8", item.Line)
+	}
+	return fmt.Sprintf("line %d is not valid UTF-8, and reaches the job byte for byte; if it is text, save the list as UTF-8", item.Line)
 }
 
 // hintRowNames returns hint, after another one if the header is one cell shorter than the row below it.
@@ -180,6 +201,23 @@ func (c *rowChecker) once(subject, format string, args ...any) {
 	}
 }
 
+// checkEncoding looks at the cells that reach the job of row. Unlike the lines of a list, which may be names of files, a
+// table is text, so other bytes than UTF-8 mean that it was saved in a legacy encoding.
+func (c *rowChecker) checkEncoding(row Item, cells []string) error {
+	for i, cell := range cells {
+		switch isUsed := c.usesAll || i < len(c.columns) && c.columns[i].isUsed; {
+		case c.nul || !isUsed || !isGarbled(cell):
+			continue
+		case c.isStrict() && !utf8.ValidString(cell):
+			return cli.Errorf(cli.Usage, hintLegacy, "line %d, column %d: %.40q is not valid UTF-8", row.Line, i+1, cell)
+		}
+		c.once("encoding", "%s", garbled(row))
+	}
+	return nil
+}
+
+const hintLegacy = `save the table as "CSV UTF-8", or convert it, like: iconv -f windows-1252 -t utf-8 FILE`
+
 // add looks at a row that is a job.
 func (c *rowChecker) add(row Item, cells []string) {
 	c.count, c.last = c.count+1, row
@@ -190,11 +228,8 @@ func (c *rowChecker) add(row Item, cells []string) {
 		uneven := c.uneven(row, cells)
 		c.once("uneven", "%v; if that is a mistake: %s", uneven, cli.Named(uneven.Hint))
 	}
-	if c.Format.CSV && !utf8.ValidString(row.Text) {
-		c.once("encoding", "line %d is not valid UTF-8, and reaches the job byte for byte; if it is text, save the list as UTF-8", row.Line)
-	}
 	for i, cell := range cells { // Such a cell also moves the columns after it, so it need not be used.
-		if bare := strings.Trim(cell, whiteSpace); !c.Format.CSV && strings.HasPrefix(bare, `"`) && !strings.HasSuffix(bare[1:], `"`) {
+		if bare := strings.Trim(cell, whiteSpace); !c.splitter.isCSV && strings.HasPrefix(bare, `"`) && !strings.HasSuffix(bare[1:], `"`) {
 			c.once("open quote", "line %d, column %d: %.40s begins with a quote, and does not end with one; if separators in quotes are text, add %s", row.Line, i+1, bare, c.flagsForCSV())
 		}
 	}
@@ -229,7 +264,7 @@ func (c *rowChecker) checkCell(row Item, i int, cell, bare string) {
 	hasQuotes := len(bare) > 1 && bare[0] == '"' && bare[len(bare)-1] == '"'
 	keepsSpaces := bare != cell && c.Format.Trim == ""
 	switch {
-	case hasQuotes && !c.Format.CSV:
+	case hasQuotes && !c.splitter.isCSV:
 		c.once("quotes", "line %d, column %d: the quotes of %.40s reach the job; %s removes them", row.Line, i+1, bare, c.flagsForCSV())
 	case strings.Contains(cell, "\u00a0"):
 		c.once("no-break", "line %d, column %d: %.40q has a no-break space, which reaches the job; if a plain space is meant, replace it", row.Line, i+1, cell)
@@ -240,7 +275,7 @@ func (c *rowChecker) checkCell(row Item, i int, cell, bare string) {
 
 // isQuoted reports whether row has cell in quotes, which say that its spaces are meant.
 func (t *table) isQuoted(row Item, cell string) bool {
-	return t.Format.CSV && (strings.ContainsAny(cell, "\"\n") || strings.Contains(row.Text, `"`+cell+`"`))
+	return t.splitter.isCSV && (strings.ContainsAny(cell, "\"\n") || strings.Contains(row.Text, `"`+cell+`"`))
 }
 
 func isNumber(cell string) bool {

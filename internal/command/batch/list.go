@@ -1,13 +1,10 @@
 package batch
 
 import (
-	"bytes"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
+
+	"github.com/tandem-actors/tandem/internal/base/textfile"
 )
 
 // MaxList is how many bytes a list may have.
@@ -21,16 +18,19 @@ type Item struct {
 	Line int // The number of the line, from 1. Blank lines count.
 }
 
+// lastLine returns the number of the line in which the item ends.
+func (item Item) lastLine() int {
+	return item.Line + max(strings.Count(item.Text, "\n"), strings.Count(item.Text, "\r"))
+}
+
 const byteOrderMark = "\ufeff"
 
 // ParseList splits a list into its lines, and leaves out the blank ones. Lines may end as on any system, and the list
-// may be UTF-16. All other bytes stay as they are, because a file's name may have spaces at its ends, or another
-// encoding. If nul is set, items end with a zero byte instead, and only empty ones are left out.
-func ParseList(data []byte, nul bool) ([]Item, error) {
-	text, err := decode(data, nul)
-	if err != nil {
-		return nil, err
-	}
+// may be UTF-16 with a byte order mark. All other bytes stay as they are, because a file's name may have spaces at its
+// ends, or another encoding. If nul is set, items end with a zero byte instead, and only empty ones are left out.
+func ParseList(data []byte, nul bool) ([]Item, error) { return parseLines(textfile.Decode(data), nul) }
+
+func parseLines(text string, nul bool) ([]Item, error) {
 	end := "\n"
 	switch {
 	case nul:
@@ -60,13 +60,9 @@ func ParseList(data []byte, nul bool) ([]Item, error) {
 // parseRows splits a list with columns into its non-blank rows. There, a carriage return always ends a line. If
 // hasQuotes is set, a line break between quotes does not end the row. A stray quote makes a long row, which fails when
 // it is split.
-func parseRows(data []byte, nul, hasQuotes bool) ([]Item, error) {
+func parseRows(text string, nul, hasQuotes bool) ([]Item, error) {
 	if nul {
-		return ParseList(data, nul)
-	}
-	text, err := decode(data, nul)
-	if err != nil {
-		return nil, err
+		return parseLines(text, nul)
 	}
 	rows := make([]Item, 0, strings.Count(text, "\n")+1)
 	start := 0
@@ -105,39 +101,4 @@ func parseRows(data []byte, nul, hasQuotes bool) ([]Item, error) {
 
 func errZeroByte(line int) error {
 	return fmt.Errorf("line %d has a zero byte, which no argument can have", line)
-}
-
-// decode returns the text of data, without a byte order mark.
-func decode(data []byte, nul bool) (string, error) {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")), bytes.HasPrefix(data, []byte("\x00\x00\xfe\xff")):
-		return "", errors.New("it is UTF-32")
-	case bytes.HasPrefix(data, []byte("\xff\xfe")):
-		order, data = binary.LittleEndian, data[2:]
-	case bytes.HasPrefix(data, []byte("\xfe\xff")):
-		order, data = binary.BigEndian, data[2:]
-	case !nul && len(data)%2 == 0 && bytes.HasSuffix(data, []byte("\n\x00")): // UTF-16 without a mark ends like this.
-		order = binary.LittleEndian
-	default:
-		return strings.TrimPrefix(string(data), byteOrderMark), nil
-	}
-	text := make([]byte, 0, len(data)/2)
-	for ; len(data) >= 2; data = data[2:] {
-		r := rune(order.Uint16(data))
-		if utf16.IsSurrogate(r) {
-			if len(data) < 4 {
-				break
-			}
-			if r = utf16.DecodeRune(r, rune(order.Uint16(data[2:]))); r == utf8.RuneError {
-				break
-			}
-			data = data[2:]
-		}
-		text = utf8.AppendRune(text, r)
-	}
-	if len(data) > 0 {
-		return "", fmt.Errorf("line %d is not valid UTF-16", bytes.Count(text, []byte("\n"))+1)
-	}
-	return string(text), nil
 }

@@ -31,7 +31,6 @@ func TestParseList_readsListsAsPeopleSaveThem(t *testing.T) {
 		"joined with cat":      "\ufeffa b\n\n\ufeffé😀\na b\n",
 		"PowerShell":           inUTF16(binary.LittleEndian, "\ufeff"+windows),
 		"UTF-16, big endian":   inUTF16(binary.BigEndian, "\ufeff"+windows),
-		"UTF-16 without mark":  inUTF16(binary.LittleEndian, windows),
 	} {
 		if got, err := ParseList([]byte(list), false); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %v, %v", name, got, err)
@@ -58,9 +57,7 @@ func TestParseList_keepsTheBytesOfNames(t *testing.T) {
 func TestParseList_saysWhatIsWrong(t *testing.T) {
 	for list, want := range map[string]string{
 		"a\nb\x00c\x00":                 "line 2 has a zero byte",
-		"\xff\xfea\x00\n\x00b":          "line 2 is not valid UTF-16",
-		"\xff\xfe\x00\xd8a\x00":         "line 1 is not valid UTF-16",
-		"\xff\xfe\x00\x00a\x00\x00\x00": "UTF-32",
+		"\xff\xfe\x00\x00a\x00\x00\x00": "line 1 has a zero byte", // UTF-32
 	} {
 		if _, err := ParseList([]byte(list), false); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: %v, want %s", list, err, want)

@@ -37,6 +37,9 @@ const (
 
 func (p piece) isPlaceholder() bool { return p.kind >= allColumns }
 
+// isVariable reports whether the piece is like the braces of ${PATH}.
+func (p piece) isVariable() bool { return strings.HasSuffix(p.before, "$") }
+
 // inner returns the text between the braces.
 func (p piece) inner() string { return p.text[1 : len(p.text)-1] }
 
@@ -88,6 +91,10 @@ func (t *Template) pieces(text string) iter.Seq[piece] {
 		for at := 0; at < len(text); {
 			p, size := t.firstPiece(text[at:])
 			p.before = text[:at]
+			if named, ok := t.respelled[p.text]; ok && p.kind == otherBraces && !p.isVariable() {
+				named.before = p.before
+				p = named
+			}
 			p.rest = text[at:]
 			at += size
 			if !yield(p) {

@@ -1,13 +1,16 @@
 package batch
 
 import (
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
+	"github.com/tandem-actors/tandem/internal/base/textfile"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -17,7 +20,7 @@ const hintEncoding = "save the list as UTF-8 text; if its lines end with a zero 
 // row, and t learns the separator and the names. nul is as for [ParseList]. The warnings name what may be a mistake.
 func (t *Template) ReadList(data []byte, nul bool) (items []Item, warnings []string, err error) {
 	if t.Format.hasColumns() {
-		return t.readTable(data, nul)
+		return t.readTable(textfile.Decode(data), nul)
 	}
 	if items, err = ParseList(data, nul); err != nil {
 		return nil, nil, cli.Errorf(cli.Usage, hintEncoding, "%w", err)
@@ -27,44 +30,67 @@ func (t *Template) ReadList(data []byte, nul bool) (items []Item, warnings []str
 		first = strings.FieldsFunc(items[0].Text, func(r rune) bool { return strings.ContainsRune(",;\t\"", r) })
 	}
 	warnings, err = t.checkBraces(first)
+	if !nul { // With zero bytes, a program has written the list.
+		warnings = append(warnings, t.checkLines(items)...)
+	}
 	return items, warnings, err
 }
 
 // A table is a list with columns while it is being read.
 type table struct {
 	*Template
+	text     string
+	nul      bool
 	rows     []Item   // All that are not blank. The first one has a cell that is not empty.
 	first    []string // The cells of the first row.
 	isChosen bool     // The user or the list has named the separator.
 	warnings []string
 }
 
-func (t *Template) readTable(data []byte, nul bool) ([]Item, []string, error) {
+func (t *Template) readTable(text string, nul bool) ([]Item, []string, error) {
 	s, err := t.Format.splitter()
 	if err != nil {
 		return nil, nil, err
 	}
-	t.splitter, t.names = &s, nil
-	tab := &table{Template: t, isChosen: t.Format.Colsep != ""}
-	if tab.rows, err = parseRows(data, nul, s.isCSV); err != nil {
+	t.splitter = &s
+	t.setNames(nil)
+	tab := &table{Template: t, text: text, nul: nul, isChosen: t.Format.Colsep != ""}
+	if tab.rows, err = parseRows(text, nul, s.isCSV); err != nil {
 		return nil, nil, cli.Errorf(cli.Usage, "save a spreadsheet as CSV; "+hintEncoding, "%w", err)
 	}
 	if err := tab.readSepLine(); err != nil {
 		return nil, nil, err
 	}
-	if err := tab.readFirst(); err != nil || len(tab.rows) == 0 {
-		return nil, tab.warnings, err
-	}
-	if err := tab.checkSeparator(); err != nil {
+	if tab, err = tab.findLayout(); err != nil {
 		return nil, nil, err
 	}
-	if err := tab.checkHeader(); err != nil {
-		return nil, nil, err
+	var firstErr error
+	for next := range tab.dialects() {
+		items, err := next.read()
+		if err == nil {
+			*t = *next.Template
+			return items, next.warnings, nil
+		}
+		firstErr = cmp.Or(firstErr, err)
 	}
-	tab.checkTitle()
-	items, err := tab.readRows()
-	return items, tab.warnings, err
+	return nil, nil, firstErr
 }
+
+// read checks the table, and returns the rows that are jobs.
+func (t *table) read() ([]Item, error) {
+	if err := t.readFirst(); err != nil || len(t.rows) == 0 {
+		return nil, err
+	}
+	if err := t.checkHeader(); err != nil {
+		return nil, err
+	}
+	t.checkSeparator()
+	t.checkTitle()
+	return t.readRows()
+}
+
+// isStrict reports whether the list is a table of texts, and not just lines that are split.
+func (t *table) isStrict() bool { return t.Format.CSV || t.Format.Header }
 
 func (t *table) warn(format string, args ...any) {
 	t.warnings = append(t.warnings, fmt.Sprintf(format, args...))
@@ -84,10 +110,10 @@ func (t *table) readSepLine() error {
 		return nil
 	}
 	switch sep := match[1] + match[2]; {
-	case t.Format.CSV && !t.isChosen && isCSVSeparator(sep):
-		t.splitter.sep = sep
+	case !t.isChosen && isCSVSeparator(sep) && sep != t.splitter.sep:
+		*t = *t.asCSV(sep)
 	case !t.splitter.isSeparator(sep):
-		return cli.Errorf(cli.Usage, "give --csv without --colsep, or remove the line", "line %d, %q: the list names another separator than the flags do", row.Line, row.Text)
+		return cli.Errorf(cli.Usage, "leave out --colsep, or remove the line", "line %d, %q: the list names another separator than the flags do", row.Line, row.Text)
 	}
 	t.rows, t.isChosen = t.rows[1:], true
 	return nil
@@ -141,24 +167,19 @@ func (t *table) split(row Item) ([]string, error) {
 func (t *table) checkHeader() error {
 	cells := trimmed(t.first)
 	if t.Format.Header {
-		t.names = cells
+		t.setNames(cells)
 	}
 	warnings, err := t.checkBraces(cells)
 	t.warnings = append(t.warnings, warnings...)
 	if err == nil || !t.Format.Header {
 		return err
 	}
-	// The names may be those of a later row.
-	for _, row := range t.sample()[1:] {
-		later := *t.Template
-		later.names = trimmed(t.cells(row))
-		if _, err := later.checkBraces(nil); err == nil && later.usesNames() && !t.usesNames() {
-			return cli.Errorf(cli.Usage, hintTitle(row.Line), "line %d, %.100q: this is not the header; line %d has the names of the placeholders", t.rows[0].Line, t.rows[0].Text, row.Line)
-		}
+	if !utf8.ValidString(t.rows[0].Text) {
+		return cli.Errorf(cli.Usage, hintLegacy, "line %d is not valid UTF-8: %w", t.rows[0].Line, err)
 	}
-	if sep := t.likelySeparator(); sep != "" {
+	if sep := t.likelySeparator(); sep != "" && t.isChosen {
 		err = cli.WithHint(err, t.hintSeparator(sep))
-	} else if !t.Format.CSV && strings.Contains(t.rows[0].Text, `"`) {
+	} else if !t.splitter.isCSV && strings.Contains(t.rows[0].Text, `"`) {
 		err = cli.WithHint(err, "if cells are in quotes, add "+t.flagsForCSV())
 	}
 	return fmt.Errorf("line %d: %w", t.rows[0].Line, err)
@@ -213,13 +234,16 @@ func (t *table) readRows() ([]Item, error) {
 			return nil, err
 		case isEmpty(cells), i == 0 && t.Format.Header:
 			continue
-		case len(cells) != len(t.first) && (t.Format.CSV || t.Format.Header):
+		case len(cells) != len(t.first) && t.isStrict():
 			return nil, t.uneven(row, cells)
 		case len(cells) < needed:
 			return nil, t.missing(row, cells, placeholder)
 		case t.Format.Header && strings.TrimSpace(cells[0]) == t.names[0] && slices.Equal(trimmed(cells), t.names):
 			checker.once("header", "line %d repeats the header, and is left out", row.Line)
 			continue
+		}
+		if err := checker.checkEncoding(row, cells); err != nil {
+			return nil, err
 		}
 		checker.add(row, cells)
 		items = append(items, row)
@@ -247,11 +271,11 @@ func (t *table) uneven(row Item, cells []string) *cli.Error {
 	switch {
 	case sep != "":
 		hint = t.hintSeparator(sep)
-	case !t.Format.CSV && strings.Contains(row.Text+t.rows[0].Text, `"`):
+	case !t.splitter.isCSV && strings.Contains(row.Text+t.rows[0].Text, `"`):
 		hint = "if cells are in quotes, add " + t.flagsForCSV()
 	case line >= row.Line && !t.usesNames(): // With the names in it, the first row is the header.
 		hint = hintTitle(line) + "; otherwise " + hint
-	case len(cells) > len(t.first) && t.Format.CSV:
+	case len(cells) > len(t.first) && t.splitter.isCSV:
 		hint = "put a cell that has the separator in quotes"
 	}
 	if sep == "" {

@@ -84,23 +84,18 @@ func TestReadList_namesLineCauseAndFix(t *testing.T) {
 		format           Format
 		args, list, want string
 	}{
-		{withHeader, "{a}", "a;b\n1;2\n", `error: line 1, …separated by ";"…--csv --colsep ';'…`},
-		{asCSV, "", "a;1,5\nb;2,5\n", `error: line 1, …separated by ";"…otherwise give --colsep ,`},
 		{Format{CSV: true, Colsep: ","}, "", "a;1,5\n", "-- 'a;1' 5"},
-		{asCSV, "", "\"a\";\"b\"\n", `error: line 1, …--csv --colsep ';'`},
-		{asCSV, "", "a\tb\n", `error: line 1, …--csv --colsep '\t'…`},
+		{asCSV, "", "\"a\";\"b\"\n", "-- a b"},
+		{asCSV, "", "a\tb\n", "-- a b"},
 		{Format{CSV: true, Colsep: `\t`}, "", "a\t\t\"b\"\n", "-- a '' b"},
-		{tsv, "", "a,b\n1,2\n", `error: line 1, …separated by ","…give --csv;…`},
+		{tsv, "", "a,b\n1,2\n", "-- 1 2"},
 		{atCommas, "", "a;b\n", "warning: line 1 has only 1 column; …';'\n-- 'a;b'"},
 		{asCSV, "", "Report\na;b\nc;d\n", "warning: line 1 has only 1 column; …';'\n-- Report\n…"},
-		{withHeader, "{a}", "Report\na;b\nc;d\n", "error: line 1: {a}: …';'"},
+		{Format{Colsep: ",", Header: true}, "{a}", "Report\na;b\nc;d\n", "error: line 1: {a}: …';'"},
 		{atCommas, "{2}", "a;b\n", "error: line 1, …1 column, so there is no {2}…';'"},
 		{atCommas, "", "sep=;\na;b\n", "error: line 1, …another separator…"},
 		{Format{Colsep: ";"}, "", "sep=;\na;b\n", "-- a b"},
 
-		{withHeader, "{a}", "Report\n\na,b\n1,2\n", "error: line 1, …not the header…tail -n +3…"},
-		{withHeader, "{a}", "Report,\n,\na,b\n1,2\n", "error: line 1, …not the header…tail -n +3…"},
-		{withHeader, "{1}", "Report\n\na,b\n1,2\n", "error: line 3, …2 columns, but line 1 has 1…tail -n +3…"},
 		{withHeader, "{1}", "Report,\na,b\n1,2\n", "error: line 1, …no name for column 2…tail -n +2…"},
 		{withHeader, "{1}", "# made by tool, v1\nname,kind\nfoo,a\n", "warning: line 1, …may be a title…tail -n +2…\n-- name\n-- foo"},
 		{withHeader, "{1}", "Report\n\nname\nfoo\n", "warning: line 1, …may be a title…tail -n +3…\n-- name\n-- foo"},
@@ -122,7 +117,7 @@ func TestReadList_namesLineCauseAndFix(t *testing.T) {
 
 		{asCSV, "{1}", "a,\"x\ny\"\r\n\rb\n", "error: line 4, …1 column, but line 1 has 2…"},
 		{withHeader, "{a}", "a,b\n1,2\n1,2,3\n", "error: line 3, …3 columns, but line 1 has 2; put a cell that has the separator in quotes"},
-		{tsv, "", "a\tb\n1\t\"x\ty\"\n", `error: line 2, …--csv --colsep '\t'`},
+		{tsv, "", "a\tb\n1\t\"x\ty\"\n", `-- 1 $'x\011y'`},
 		{atCommas, "{-2}", "a,b\nc\n", "error: line 2, …1 column, so there is no {-2}…"},
 		{atCommas, "{1}", "a,b\nc\nd,e,f\n", "warning: line 2, …1 column, but line 1 has 2…\n-- a\n-- c\n-- d"},
 		{asCSV, "", "a,b,\n", "warning: each line ends with a separator…\n-- a b ''"},
@@ -131,12 +126,12 @@ func TestReadList_namesLineCauseAndFix(t *testing.T) {
 		{asCSV, "", "a,b\nc,5\" disk\nd,3\" disk\n", `error: line 2, …a quote is in a cell…"5"" disk"…`},
 		{asCSV, "", "a,b\nc,\"d\ne,f\n", "error: line 2, …does not end with one…"},
 		{asCSV, "", "a,\"b\"c\n", "error: line 1, …does not end with one…"},
-		{asCSV, "", "a, \"b,c\"\n", "error: line 1, …add --trim lr…"},
+		{Format{CSV: true, Trim: "n"}, "", "a, \"b,c\"\n", "error: line 1, …add --trim lr…"},
 		{Format{CSV: true, Trim: "lr"}, "", "a, \"b,c\"\n", "-- a b,c"},
 		{asCSV, "", "a, b\nc, d\n", "warning: line 1, column 2: the spaces…--trim n keeps them\n-- a ' b'\n-- c ' d'"},
 		{Format{CSV: true, Trim: "n"}, "", "a, b\n", "-- a ' b'"},
 		{atCommas, "", "a,\"b\"\n", "warning: line 1, column 2: the quotes…--csv removes them\n-- a '\"b\"'"},
-		{tsv, "{a}", "\"a\"\t\"b\"\n", `error: line 1: {a}: …--csv --colsep '\t'`},
+		{tsv, "{a}", "\"a\"\t\"b\"\n1\t2\n", "-- 1"},
 		{atCommas, "{3}", "\"Smith, John\",5\n", `warning: line 1, column 1: "Smith begins with a quote…add --csv` + "\n-- 5"},
 		{Format{Colsep: " "}, "{1}", "\"my file.txt\" 5\n", "warning: line 1, column 1: …begins with a quote…"},
 		{atCommas, "{1}", "a\nb,\", c\"\n", "warning: line 2, …\nwarning: line 2, column 2: …begins with a quote…"},
@@ -144,7 +139,6 @@ func TestReadList_namesLineCauseAndFix(t *testing.T) {
 		{asCSV, "", "\"\"\"a\",b\n", `-- '"a' b`},
 		{asCSV, "", "a,b\u00a0c\n", "warning: line 1, column 2: …no-break space…"},
 		{asCSV, "{1}", "a,b\u00a0c\n", "-- a"},
-		{asCSV, "", "a,caf\xe9\n", "warning: line 1 is not valid UTF-8…"},
 		{asCSV, "", "a,b\nPK\x03\x04\x00", "error: line 2 has a zero byte…as CSV…"},
 	} {
 		if got := outcome(program(tt.format, strings.Fields(tt.args)...), tt.list); !matches(got, tt.want) {
@@ -160,7 +154,8 @@ func TestReadList_letsNoMistakenPlaceholderPassInSilence(t *testing.T) {
 		format    Format
 		arg, want string
 	}{
-		{withHeader, "{File.}", "error: …did you mean {file.}?…"},
+		{withHeader, "{File.}", "-- a"},
+		{withHeader, "{files.}", "error: …did you mean {file.}?…"},
 		{withHeader, "${FILE}{2}", "warning: {FILE}: …did you mean {file}?…\n-- '${FILE}2'"},
 		{asCSV, "${file}", "warning: {file} …add --header…"},
 		{withHeader, "${2}", "warning: {2} after \"$\" is replaced…@{2}\n-- '$2'"},
@@ -172,7 +167,7 @@ func TestReadList_letsNoMistakenPlaceholderPassInSilence(t *testing.T) {
 		{withHeader, "{Total cost, in $}", "warning: {Total cost, in $}: the header has no such column…"},
 		{withHeader, "{% done}", "warning: {% done}: the header has no such column…"},
 		{withHeader, "{ file }", "error: …did you mean {file}?…"},
-		{withHeader, "{max_width}", "error: …did you mean {Max Width}?…"},
+		{withHeader, "{max_width}", "-- 2"},
 		{withHeader, "{prise ($)}", "error: …did you mean {Price ($)}?…"},
 		{withHeader, "{color}", `error: …{color}: the header has no such column; it has ["file" …`},
 		{withHeader, "{2..}", "error: …no such column…"},
@@ -219,7 +214,7 @@ func TestColumns_workWhereverPlaceholdersDo(t *testing.T) {
 		{job: remote.Job{Env: map[string]string{"A": "{4}"}}, want: "error: …no {4}…"},
 		{json: `{"f": "{f/}", "n": {n}, "e": "{e}", "o": { }}`, want: `--json '{"f":"[1]\"*.c","n":2,"e":"","o":{}}'`},
 		{json: `{"e": {e}}`, want: "error: line 2, …{e} is outside of quotes…"},
-		{json: `{"f": "{F}"}`, want: "error: …did you mean {f}?…"},
+		{json: `{"f": "{F/.}"}`, want: `--json '{"f":"[1]\"*"}'`},
 		{json: `{"n": 1}`, want: "error: …has no placeholder…"},
 	} {
 		if got := outcome(Template{Format: withHeader, Job: tt.job, JSON: tt.json}, list); !matches(got, tt.want) {

@@ -25,8 +25,9 @@ type Template struct {
 	Escape string     // If not empty, a brace after this mark begins no placeholder, and the mark is dropped.
 	Tag    bool       // Each printed line of a job's output begins with the job's columns.
 
-	splitter *splitter // Nil without columns.
-	names    []string  // The cells of the header.
+	splitter  *splitter        // Nil without columns.
+	names     []string         // The cells of the header.
+	respelled map[string]piece // The placeholders that spell one of names in another way.
 }
 
 // hintJSON explains placeholders in the JSON of t.

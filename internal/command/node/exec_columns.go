@@ -27,9 +27,9 @@ var columnFlagNames = []string{"colsep", "csv", "header", "trim", "escape", "tag
 
 func (c *columnFlags) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVarP(&c.format.Colsep, "colsep", "C", "", "with --each, split each line into columns at `REGEXP`, like '\\t'; with --csv, at one character (default: a comma with --csv, a tab with --header)")
+	f.StringVarP(&c.format.Colsep, "colsep", "C", "", "with --each, split each line into columns at `REGEXP`, like '\\t'; with --csv, at one character (default: the comma, semicolon, tab or bar that the table has)")
 	f.BoolVar(&c.format.CSV, "csv", false, "with --each, read the list as CSV, whose cells may be in quotes")
-	f.VarPF(headerFlag{c, cmd}, "header", "", `with --each, the first line names the columns; also "--header :", as in GNU parallel`).NoOptDefVal = "true"
+	f.VarPF(headerFlag{c, cmd}, "header", "", `with --each, the first row below any title names the columns; also "--header :", as in GNU parallel`).NoOptDefVal = "true"
 	f.StringVar(&c.format.Trim, "trim", "", "with columns, remove white space at these `ENDS` of each cell: l, r, lr, or n for none (default: lr with --colsep, else n)")
 	f.StringVar(&c.escape, "escape", "", "with --each, a brace after `MARK` is text: with --escape @, the program gets @{} as {} (default: none)")
 	f.BoolVar(&c.tag, "tag", false, "with --each, begin each printed line of output with the job's line or columns, and a tab")
