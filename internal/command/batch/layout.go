@@ -210,7 +210,8 @@ func evenLayout(all []layout) (layout, error) {
 	case 1:
 		return even[0], nil
 	}
-	row, a, b := even[0].rows[even[0].top], even[0].splitter.sep, even[1].splitter.sep
+	row := even[0].rows[even[0].top]
+	a, b := even[0].splitter.sep, even[1].splitter.sep
 	return given, cli.Errorf(cli.Usage, "give --csv with "+colsepFlag(a)+" or with "+colsepFlag(b),
 		"line %d, %.100q: both %q and %q may separate the columns", row.Line, row.Text, a, b)
 }
