@@ -3,6 +3,8 @@ package settings_test
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
+	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 )
 
 func TestRead_keepsEachWordAsItWasTyped(t *testing.T) {
@@ -73,5 +76,20 @@ func TestRead_refusesWhatYAMLWouldDrop(t *testing.T) {
 	_, err := settings.DecodeJSON("app", []byte(`{"s":{"command":["a",null]}}`), nil, map[string]any{"s": new(part)})
 	if want := "app: s.command: item 2 has no value"; fmt.Sprint(err) != want {
 		t.Errorf("in JSON: %v; want %s", err, want)
+	}
+}
+
+func TestRead_keepsTheWordsOfATool(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "node.yaml")
+	if err := os.WriteFile(path, []byte("tools: {t: {args: [null, [-e, ~], {x}], input: {enum: [a, null]}}}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var tools mcptool.Set
+	_, err := settings.Read(path, nil, map[string]any{"tools": &tools})
+	// In a schema, null is a value.
+	want := mcptool.Tool{Args: mcptool.Args{{"null"}, {"-e", "~"}, {"{x}"}}, Input: map[string]any{"enum": []any{"a", nil}}}
+	if err != nil || !reflect.DeepEqual(tools["t"], want) {
+		t.Errorf("got %+v, %v", tools["t"], err)
 	}
 }
