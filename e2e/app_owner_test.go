@@ -32,7 +32,7 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	shop.expect(7, advice, job("./td schedule list")...)
 	shop.expect(7, advice, job("./td runs")...) // An empty list would be a wrong answer.
 	shop.expect(0, `a-child`, job("./td logs -f $(./td exec app --queue -- 'echo a-child')")...)
-	succeed(t, os.WriteFile(owners, []byte("*\nexcept-logins\nshop\n"), 0o600))
+	succeed(t, os.WriteFile(owners, []byte("*\nshop\n"), 0o600))
 
 	shop.expect(0, `of-the-web`, job("./td runs -o json")...)
 	shop.expect(0, ``, job("./td cancel "+waiting+" --reason enough")...)
@@ -44,14 +44,9 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	list := job("./td schedule list")
 	ann.expect(7, `the token of a job does not allow`, list...)
 
-	if out := s.expect(0, ``, "check", "-o", "json"); strings.Contains(out, "owners_note") {
-		t.Errorf("a cluster that excepts logins has a note: %s", out)
-	}
-
-	// A cluster that release 0.6.0 has made goes on working, and its admin gets advice.
+	// The line that release 0.6.0 has written includes no login.
 	succeed(t, os.WriteFile(owners, []byte("*\n"), 0o600))
-	shop.expect(0, `leap`, list...)
-	s.expect(0, `note: .* the line except-logins`, "check", "--strict")
+	shop.expect(7, advice, list...)
 
 	// Once more, as in a cluster that has come from release 0.5.0.
 	succeed(t, os.Remove(owners))

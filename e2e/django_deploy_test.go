@@ -120,7 +120,7 @@ func newDjangoDeploy(t *testing.T) *djangoDeploy {
 	gateway := server.prints(1, `gateway +(https://\S+)`)[1]
 	// The app's owner is the name of a login, so the README has an admin allow it.
 	owners := filepath.Join(strings.TrimPrefix(d.env[0], "HOME="), ".local/state/tandem/server/keys/owners")
-	succeed(t, os.WriteFile(owners, []byte("*\nexcept-logins\nlibrary\n"), 0o600))
+	succeed(t, os.WriteFile(owners, []byte("*\nlibrary\n"), 0o600))
 	d.webEnv = append(d.withHome().env, "TANDEM_GATEWAY="+gateway, "TANDEM_TOKEN_FILE="+filepath.Join(d.shared, "token"))
 	return d
 }

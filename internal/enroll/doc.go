@@ -35,7 +35,7 @@
 //	    it, and cannot change the list of servers.
 //	E17 --forget and a lower --voters act once, and never on a server that answers.
 //	E18 Machines may work only for the owners in the file owners, and servers agree on
-//	    its latest edit. A new cluster allows all but logins, and an upgrade changes nothing.
+//	    its latest edit. A new cluster has the line *, which never includes logins.
 //	E19 A name that a token has had counts as a login's for good, on all servers.
 //	E20 The secret stands for a token. The server proves it first, together with its
 //	    pin. What the client then shows is of no use at another cluster, or later.

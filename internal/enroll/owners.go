@@ -18,20 +18,18 @@ import (
 // ledger carries the edit to the others.
 
 const (
-	allOwners = "*"
-	// exceptLogins takes the names of logins out of allOwners. It has the form of a name, so that servers of release 0.6
-	// keep it and pass it on.
-	exceptLogins  = "except-logins"
-	defaultOwners = allOwners + "\n" + exceptLogins + "\n"
-	// withLogins says that an operator means allOwners to include logins. Release 0.6.0 wrote allOwners without being asked.
-	withLogins = "with-logins"
+	allOwners     = "*" // It never includes logins.
+	defaultOwners = allOwners + "\n"
 	// maxOwnersSize keeps the ledger small enough to be shared.
 	maxOwnersSize = 64 << 10
 )
 
+// retiredWords are lines that said up to release 0.7.0 whether allOwners included logins. Stored files have them, and they name no owner.
+var retiredWords = []string{"except-logins", "with-logins"}
+
 // An OwnerList is the latest edit of the file of owners. The zero value allows no owner.
 type OwnerList struct {
-	Lines  string `json:"lines"`  // Each has a name, allOwners, exceptLogins or withLogins.
+	Lines  string `json:"lines"`  // Each has a name, allOwners or one of retiredWords.
 	Edited int64  `json:"edited"` // In Unix milliseconds. It is later than each edit that its server knew.
 }
 
@@ -49,28 +47,14 @@ func (s *State) AccessOfMachines(owner string) owners.Access {
 	switch {
 	case keys.CheckOwner(owner) != nil:
 		return owners.Closed
-	case slices.Contains(lines, owner) && owner != exceptLogins && owner != withLogins:
+	case slices.Contains(lines, owner) && !slices.Contains(retiredWords, owner):
 		return owners.Open
-	case slices.Contains(lines, exceptLogins) && s.isLogin(owner):
+	case s.isLogin(owner):
 		return owners.ClosedLogin
 	case slices.Contains(lines, allOwners):
 		return owners.Open
 	}
 	return owners.Closed
-}
-
-// NoteOnOwners returns advice for an operator while machines may work for all logins, and nobody has asked for that.
-// Otherwise it returns "".
-func (s *State) NoteOnOwners() string {
-	lines := s.ownerLines()
-	isDecided := slices.Contains(lines, exceptLogins) || slices.Contains(lines, withLogins)
-	if isDecided || !slices.Contains(lines, allOwners) {
-		return ""
-	}
-	return "anyone with a join token can read the history of every login, because the file keys/owners has the line *; to prevent that, " +
-		"add a line with the name of each token that an app names as its owner, and then the line " + exceptLogins +
-		"; to keep it, add the line " + withLogins + " (edit the file in the state directory of one server; " +
-		"with --keys-from or Helm, edit the file owners in that directory or Secret)"
 }
 
 // ownerLines returns the lines of the file of owners. After an error there are none, and the upkeep reports that.

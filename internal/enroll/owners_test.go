@@ -96,7 +96,7 @@ func TestOwners_E18_aLoginNeedsTheWordOfAnAdmin(t *testing.T) {
 	b := first.addServer("b").State
 	wantOpen(t, "shop", a, b)
 	for _, edit := range []struct{ text, want string }{
-		{defaultOwners + "ann\n", "ann shop"}, {"except-logins\n*\n", "shop"}, {"*\nwith-logins\n", "ann shop"}, {"except-logins\n", ""},
+		{defaultOwners + "ann\n", "ann shop"}, {"except-logins\n*\n", "shop"}, {"*\nwith-logins\n", "shop"}, {"except-logins\n", ""},
 	} {
 		must(0, writeFile(b.dir, ownersFile, []byte(edit.text)))
 		must(0, b.Tell(t.Context()))
@@ -104,9 +104,9 @@ func TestOwners_E18_aLoginNeedsTheWordOfAnAdmin(t *testing.T) {
 	}
 }
 
-func TestOwners_E18_anUpgradeKeepsTheirMeaning(t *testing.T) {
+func TestOwners_E18_anUpgradeClosesOnlyLogins(t *testing.T) {
 	t.Parallel()
-	for lines, want := range map[string]string{"*\n": "ann shop", "shop\n": "shop", "": ""} {
+	for lines, want := range map[string]string{"*\n": "shop", "*\nexcept-logins\nann\n": "ann shop", "shop\n": "shop", "": ""} {
 		f := newServer(t, "a", nil)
 		addLogin(f.State, "ann", time.Time{})
 		old := OwnerList{Lines: lines}
@@ -116,34 +116,24 @@ func TestOwners_E18_anUpgradeKeepsTheirMeaning(t *testing.T) {
 			t.Errorf("the upgrade has turned %+v into %+v", old, now)
 		}
 		wantOpen(t, want, s, f.addServer("b").State)
-		// That would close the schedules of the default owner, if a token has ever had its name.
-		if s.AccessOfMachines("ann") == owners.ClosedLogin {
-			t.Errorf("with the lines %q, a login has fewer rights than another owner", lines)
-		}
 	}
 }
 
-func TestOwners_E18_theStarOfASeedOpensLogins(t *testing.T) {
+func TestOwners_E18_theStarOfASeedOpensNoLogin(t *testing.T) {
 	t.Parallel()
 	seed := newSeed(t, "ann~the-token-of-the-seed")
 	must(0, writeFile(seed, ownersFile, []byte("*\n")))
-	s := must(OpenSeeded(t.TempDir(), seed))
-	wantOpen(t, "ann shop", s)
-	must(0, writeFile(seed, ownersFile, []byte(defaultOwners)))
-	must(0, s.follow(seed))
-	wantOpen(t, "shop", s)
+	wantOpen(t, "shop", must(OpenSeeded(t.TempDir(), seed)))
 }
 
-func TestOwners_haveANoteWhileNobodyHasDecidedOnLogins(t *testing.T) {
+func TestOwners_E18_aRetiredWordNamesNoLogin(t *testing.T) {
 	t.Parallel()
 	s := must(Create(t.TempDir(), nil))
-	for text, want := range map[string]bool{
-		"*\n": true, "*\nshop\n": true, "*\n# except-logins\n": true,
-		defaultOwners: false, "*\nwith-logins\n": false, "shop\n": false, "": false,
-	} {
-		must(0, writeFile(s.dir, ownersFile, []byte(text)))
-		if note := s.NoteOnOwners(); strings.Contains(note, "the line except-logins") != want {
-			t.Errorf("the file %q has the note %q", text, note)
+	for _, word := range retiredWords {
+		addLogin(s, word, time.Time{})
+		must(0, writeFile(s.dir, ownersFile, []byte("*\n"+word+"\n")))
+		if got := s.AccessOfMachines(word); got != owners.ClosedLogin {
+			t.Errorf("the access to the login %s is %q", word, got)
 		}
 	}
 }

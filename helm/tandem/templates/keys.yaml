@@ -11,7 +11,7 @@
 {{- $fresh := dict "node" (randBytes 32) "registrar" (randBytes 32) "tokens" (printf "admin %s\nobserve %s\n" $admin $metrics) "admin-token" $admin "metrics-token" $metrics }}
 {{- if and .Values.server.enabled (not $old) }}
 {{- $authority := genCAWithKey (printf "Tandem cluster %s" (randAlpha 8 | upper)) 36500 (genPrivateKey "ecdsa") }}
-{{- $_ := merge $fresh (dict "ca.crt" $authority.Cert "ca.key" $authority.Key "owners" "*\nexcept-logins\n" "node-tokens" (printf "observe %s\n" $metrics)) }}
+{{- $_ := merge $fresh (dict "ca.crt" $authority.Cert "ca.key" $authority.Key "owners" "*\n" "node-tokens" (printf "observe %s\n" $metrics)) }}
 {{- end }}
 {{- $data := default dict $old.data }}
 {{- range $file, $text := $fresh }}

@@ -105,10 +105,6 @@ check could not run).`,
 			}
 			a.warn("registrar %s was not checked, because it cannot be asked through the others: add its address to --registrar", name)
 		}
-		// As a warning, it would make --strict fail in every cluster that release 0.6.0 has made.
-		if i := slices.IndexFunc(c.Registrars, func(s registrarHealth) bool { return s.OwnersNote != "" }); i >= 0 {
-			a.remark("%s", c.Registrars[i].OwnersNote)
-		}
 		for _, s := range c.Registrars {
 			if s.Healthy && !s.CertificateExpires.IsZero() && time.Until(s.CertificateExpires) < httpapi.ExpiryNotice {
 				a.remark("registrar %s: its certificate expires at %s", s.Name, s.CertificateExpires.Format(time.RFC3339))
@@ -144,7 +140,6 @@ type registrarHealth struct {
 
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 	Warnings           []string  `json:"warnings,omitempty"` // Advice and past losses.
-	OwnersNote         string    `json:"owners_note,omitempty"`
 
 	id          identity.UUID     // Zero if nothing answers at Addr.
 	isUnchecked bool              // Via cannot ask it, or need not.
@@ -159,7 +154,6 @@ func (s *registrarHealth) describe(status httpapi.Status, reach httpapi.Reach, q
 	s.Nodes = status.Nodes
 	s.Actors = status.Actors
 	s.CertificateExpires = status.CertificateExpires
-	s.OwnersNote = status.OwnersNote
 	if release.IsTooOld(status.Version) {
 		s.Reason = release.TooOld("registrar " + status.Name).Error()
 		return

@@ -87,8 +87,6 @@ type Status struct {
 	Warnings []string `json:"warnings,omitempty" doc:"The texts of voters_error, history.error and clock.error that are only advice or past losses. They fail no check."`
 
 	Findings []finding.Finding `json:"findings,omitempty" doc:"The faults and then the warnings in this status, for programs. Absent at registrars of 0.6.0."`
-
-	OwnersNote string `json:"owners_note,omitempty" doc:"What to do if joined machines may work for all logins, and no admin has asked for that."`
 }
 
 // A ClockStatus says how the clock of a registrar compares with those of the others.
@@ -321,9 +319,6 @@ func (s *Server) status(v view) Status {
 	status.TokensError = textOf(tokensErr)
 	expires, certificateErr := s.certificate()
 	status.CertificateExpires, status.CertificateError = expires, textOf(certificateErr)
-	if s.cfg.Server != nil {
-		status.OwnersNote = s.cfg.Server.State.NoteOnOwners()
-	}
 	// The checks also fill in the fields for the history, the voters and the clocks.
 	graded := s.gradedChecks(&status)
 	status.Warnings = warningsOf(graded)

@@ -21,7 +21,7 @@
 //	    it is ephemeral, or another has since joined under its name.
 //	M8  A node that names an owner may list and manage that owner's work, if operators
 //	    allow the owner. Other nodes, and questions about other owners, gain nothing.
-//	    Every machine may use the schedules of the default owner, unless that is an excepted login.
+//	    Every machine may use the schedules of the default owner, unless a login has that name.
 //
 // # Inside
 //

@@ -30,7 +30,7 @@ type Access string
 const (
 	Open        Access = yes
 	Closed      Access = "no"
-	ClosedLogin Access = "login" // The owner is a login, and logins are excepted. That closes even the schedules of the default owner.
+	ClosedLogin Access = "login" // The owner is a login that no operator has named. That closes even the schedules of the default owner.
 )
 
 func prefix(realm string) string { return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) }

@@ -14,7 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
-// DefaultOwner owns the work of nodes that name no owner. Every machine may use its schedules, unless it is an excepted login.
+// DefaultOwner owns the work of nodes that name no owner. Every machine may use its schedules, unless a login has that name.
 const DefaultOwner = "go"
 
 // CancelGrace is how long a [Call] waits for the end of its work after a cancel.
