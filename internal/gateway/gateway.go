@@ -166,8 +166,6 @@ type Gateway struct {
 	sends   budget.Quota  // requests that send messages
 	listens budget.Quota  // requests that wait for a change of the tools
 
-	hasWarnedOfOwners atomic.Bool
-
 	startDelay    time.Duration   // Tests lengthen it.
 	startTime     time.Duration   // Likewise.
 	draining      context.Context // done once work may no longer wait for a worker

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"log/slog"
 	"net/http"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -39,16 +38,6 @@ func (c *call) checkInstance(actor identity.ActorID) error {
 	}
 	return web.Problemf(http.StatusConflict, codeStateGone, "%s has started again, so the state of the instance %v is gone", c.in.Name, c.expected).
 		WithHint("nothing has run; to go on with the new instance, send " + headerInstance + ": " + actor.UUID.String())
-}
-
-// warnOfClaimedOwner warns once if r chooses the owner of the named entity, which it could not do with a token.
-func (g *Gateway) warnOfClaimedOwner(r *http.Request, name string) {
-	isClaimed := lease.IsEntity(name) && r.Header.Get(web.HeaderFor) != "" && web.Owner(r.Context()) == ""
-	if isClaimed && !g.hasWarnedOfOwners.Swap(true) {
-		// Log: This gateway has no tokens, so `X-Tandem-For` chooses the owner. With a token, all of its users share their keys.
-		g.cfg.Logger.Warn("on_behalf_of will not separate entities on a server",
-			slog.String("reason", "it chooses the owner only where there are no tokens; put the user's name into the key"))
-	}
 }
 
 // noteInstance remembers actor for the response, if it is an entity. Heartbeats may be written meanwhile.

@@ -45,7 +45,7 @@ func TestLend_theOnlyWorkerServesRetriesPredecessorsAndTrees(t *testing.T) {
 	b.expect(200, `"over":true`, "GET /v1/runs/"+add("echo", queued)+"?tree=true&wait=20s", "", b.auth)
 	b.finish("return")
 
-	b = l.borrow("", "X-Tandem-For: shop") // Only a job for the owner has groups and batches.
+	b = l.borrow("", "Authorization: Bearer shop~local") // Only a job for the owner has groups and batches.
 	defer b.finish("return")
 	add("echo", "X-Tandem-Group: g")
 	b.expect(200, `"result":1`, "GET /v1/runs/"+add("echo", "X-Tandem-Group: g")+"?wait=20s", "", b.auth)

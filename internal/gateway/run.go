@@ -155,7 +155,6 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	if preferred {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(timeout.Seconds())))
 	}
-	g.warnOfClaimedOwner(r, in.Name)
 	c.work = in.work(body.Data, timeout)
 	setFormat(&c.work, r.Header)
 	if to.upload != nil { // The body has only the start of the argument.

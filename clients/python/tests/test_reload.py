@@ -148,10 +148,7 @@ def test_serve_holds_the_calls_of_another_node():
             serve.shows(r"\| ZeroDivisionError")
             save("edited.py", APP)
             assert count(client) == "b x 3"
-            assert "on_behalf_of" not in local.log.read_text()
-            assert [count(client.with_options(on_behalf_of=user)) for user in ("ann", "bob")] == ["b x 1"] * 2
-            local.shows("on_behalf_of will not separate entities")
-    assert local.log.read_text().count("on_behalf_of") == 1
+            assert [count(client.with_options(on_behalf_of=user)) for user in ("ann", "bob")] == ["b x 4", "b x 5"]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
@@ -188,7 +185,6 @@ def test_a_signal_ends_entities_only_if_their_code_has_changed():
         assert count(client) == "new y 1"
         subprocess.run([sys.executable, "-c", TWO_USERS], check=True)
         local.shows("export TANDEM_TOKEN=anyone~local")
-        assert "on_behalf_of" not in local.log.read_text()
 
 
 @pytest.mark.parametrize(

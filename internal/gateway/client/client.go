@@ -320,7 +320,9 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	watchUpload(req, r.body)
 	req.URL.RawQuery = r.query.Encode()
 	maps.Copy(req.Header, r.header)
-	req.Header.Set(web.HeaderFor, c.claim)
+	if c.claim != "" {
+		req.Header.Set(web.HeaderAs, c.claim)
+	}
 	req.Header.Set(api.HeaderReads, tagged.FormatTags) // Commands show them to people. Programs replace this header.
 	more, _ := ctx.Value(headerKey{}).(http.Header)
 	maps.Copy(req.Header, more)

@@ -210,7 +210,7 @@ func (x *exchange) caller(info *mcp.Implementation) context.Context {
 		name = []byte(info.Name)
 	}
 	claimed := web.For(ctx, string(name))
-	if x.request.Header.Get(web.HeaderFor) != "" || identity.CheckNewName(web.Caller(claimed)) != nil {
+	if cmp.Or(x.request.Header.Get(web.HeaderFor), x.request.Header.Get(web.HeaderAs)) != "" || identity.CheckNewName(web.Caller(claimed)) != nil {
 		return ctx
 	}
 	return claimed

@@ -13,6 +13,8 @@ import (
 const (
 	// HeaderFor is the header in which a client names the user on whose behalf it sends a request.
 	HeaderFor = "X-Tandem-For"
+	// HeaderAs has the name under which a command acts where requests have no owners. Elsewhere it counts as [HeaderFor].
+	HeaderAs = "X-Tandem-As"
 
 	// anonymous is the caller's name on a server without tokens.
 	anonymous = "anyone"
@@ -51,7 +53,7 @@ func admissionOf(ctx context.Context) *admission {
 
 // Caller returns who sent the request of ctx: the owner of its token. If the client acts on behalf of a user, that
 // name follows after a slash. The part before the slash is authenticated, and the rest is only a claim. Without
-// tokens, Caller returns the claim alone, or "anyone".
+// tokens, that first part is unproved: it is NAME for the token NAME~local or the [HeaderAs] NAME, and otherwise "anyone".
 func Caller(ctx context.Context) string {
 	name, _ := ctx.Value(callerKey{}).(string)
 	return name
@@ -108,7 +110,7 @@ func For(ctx context.Context, whom string) context.Context {
 	return context.WithValue(ctx, callerKey{}, whom)
 }
 
-// localOwner returns the owner of r under [Guard].LocalOwners: NAME if its token is NAME~local, and otherwise the
+// localOwner returns the owner of r on a server without tokens: NAME if its token is NAME~local, and otherwise the
 // anonymous one.
 func localOwner(r *http.Request) (string, *Problem) {
 	token, _ := bearer(r)
@@ -125,12 +127,23 @@ func localOwner(r *http.Request) (string, *Problem) {
 // withCaller returns r with its admission and caller in the context, or an error if [HeaderFor] is not a valid name.
 // name is what its token proves. It is empty on a server without tokens.
 func (g *Guard) withCaller(r *http.Request, name string) (*http.Request, *Problem) {
-	ctx := context.WithValue(&admission{Context: r.Context(), guard: g, request: r, name: name}, callerKey{}, cmp.Or(name, anonymous))
-	if whom := r.Header.Get(HeaderFor); whom != "" {
-		ctx = For(ctx, whom)
-		if err := identity.CheckNewName(Caller(ctx)); err != nil {
+	caller, as, whom := cmp.Or(name, anonymous), r.Header.Get(HeaderAs), r.Header.Get(HeaderFor)
+	if name == "" && g.Tokens == nil {
+		owner, refusal := localOwner(r)
+		if refusal != nil {
+			return nil, refusal
+		}
+		caller, as = cmp.Or(as, owner), ""
+	}
+	// The user never takes the place of the owner, so an app has the same entities and rights with tokens and without.
+	if whom = cmp.Or(whom, as); whom != "" {
+		caller += "/" + whom
+	}
+	if caller != name {
+		if err := identity.CheckNewName(caller); err != nil {
 			return nil, Problemf(http.StatusBadRequest, "for", "%s: %v", HeaderFor, err)
 		}
 	}
+	ctx := context.WithValue(&admission{Context: r.Context(), guard: g, request: r, name: name}, callerKey{}, caller)
 	return r.WithContext(ctx), nil
 }

@@ -39,7 +39,8 @@ func TestCaller_isProvedAndClaimed(t *testing.T) {
 		{tokens, agents, "a\x7fb", "", "contains U+007F"},
 		{tokens, agents, strings.Repeat("b", 300), "", "bytes long"},
 		{nil, "", "", "anyone", ""},
-		{nil, agents, "bob", "bob", ""},
+		{nil, agents, "bob", "anyone/bob", ""},
+		{nil, "shop~local", "bob", "shop/bob", ""},
 	} {
 		g := &Guard{Where: "node", Tokens: tt.tokens}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/actors", nil)
@@ -53,6 +54,17 @@ func TestCaller_isProvedAndClaimed(t *testing.T) {
 			}
 		case tt.refused != "" || Caller(r.Context()) != tt.want:
 			t.Errorf("%.9s for %.20q is %s, want %s%s", tt.token, tt.whom, Caller(r.Context()), tt.want, tt.refused)
+		}
+	}
+}
+
+func TestCaller_aCommandHasItsNameOnlyWhereThereAreNoOwners(t *testing.T) {
+	t.Parallel()
+	for g, want := range map[*Guard]string{{}: "ann", {LocalOwners: true}: "anyone/ann"} {
+		r := withToken("GET", "/v1/x", "", "")
+		r.Header.Set(HeaderAs, "ann")
+		if got := Caller(admitted(t, g, r)); got != want {
+			t.Errorf("the caller is %q, want %q", got, want)
 		}
 	}
 }

@@ -45,7 +45,7 @@ type Guard struct {
 	// Insecure lets every process that can connect change things. It has no effect if
 	// there are Tokens.
 	Insecure bool
-	// LocalOwners gives requests their owners as if there were tokens, so that [HeaderFor] cannot choose one. The owner is
+	// LocalOwners gives requests their owners as if there were tokens, so that their lists and keys are separate. The owner is
 	// NAME with the token NAME~local, which proves nothing, and otherwise "anyone". It has no effect if there are Tokens.
 	LocalOwners bool
 	// Origins are the sites whose pages may send requests (CORS), as [ParseOrigin] returns them. All other rules

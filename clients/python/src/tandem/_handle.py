@@ -85,13 +85,9 @@ class _Key:
 
     def owner_at(self, gateway: Gateway) -> str:
         """Returns a text that differs for calls that reach the keys of different owners."""
-        if self.kind.pool["shared_keys"]:
+        if self.kind.pool["shared_keys"] or not isinstance(gateway, JobGateway):
             return ""
-        if isinstance(gateway, JobGateway):
-            name = getattr(current_job(), "caller", None) or ""
-        else:  # Without a token, the name in on_behalf_of is the owner.
-            claims = (value for header, value in gateway.headers if header.lower() == "x-tandem-for")
-            name = "" if gateway.token.header() else next(claims, "")
+        name: str = getattr(current_job(), "caller", None) or ""
         return name.partition("/")[0]
 
     def replace(self, owner: str, old: str, new: str) -> None:
