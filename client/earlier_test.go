@@ -91,6 +91,7 @@ func TestEarlier_readerGetsAResultWithoutPlainJSONAsItIsStored(t *testing.T) {
 func TestEarlier_readerGetsAWholeFloatOfGoAsAnInteger(t *testing.T) {
 	t.Parallel()
 	w, ctx := newWorld(t), testkit.Soon(t)
+	w.allowOwner(t, "web")
 	for _, p := range []*cluster.Portal{w.client(t, "web").Named("jobs"), w.machine(t, "web").Named("jobs")} {
 		equal(t, must(echo.Call(ctx, p, 10.0))(t), any(10.0))
 		run := must(echo.Queue(ctx, p, []any{10.0, 1}, options{}))(t)

@@ -93,6 +93,9 @@ func (d nodeDoor) BeforeClose(f func()) { d.node.beforeClose = f }
 // SetCordoned says whether to leave new entities to other nodes.
 func (d nodeDoor) SetCordoned(isCordoned bool) { d.node.engine.IsCordoned.Store(isCordoned) }
 
+// HasKeys reports whether the cluster of the node has keys.
+func (d nodeDoor) HasKeys() bool { return d.node.fabric.Keys != "" || d.node.fabric.Uplink != nil }
+
 // IsCordoned returns what SetCordoned has last said.
 func (d nodeDoor) IsCordoned() bool { return d.node.engine.IsCordoned.Load() }
 
@@ -135,6 +138,6 @@ func (d nodeDoor) AttachBackends(newBackend func(mayWait context.Context, isForM
 	n.backends.own.Store(new(newBackend(context.Background(), false)))
 	mayWait, refuseWaiting := context.WithCancel(context.Background())
 	n.engine.OnDrain(refuseWaiting)
-	forOthers := nodeBackend{n, new(newBackend(mayWait, n.fabric.Keys != ""))}
+	forOthers := nodeBackend{n, new(newBackend(mayWait, d.HasKeys()))}
 	return n.Offer(backendService, askBackend.Serve(forOthers.serve).WithCancelGrace(runapi.CancelGrace))
 }

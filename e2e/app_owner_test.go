@@ -20,7 +20,7 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	}
 	shop, ann := login("shop"), login("ann")
 	settings := filepath.Join(s.dir, "node.yaml")
-	writeSettings(t, settings, fmt.Sprintf("pools: {app: {command: [sh, -c], protocol: lines, workers: 3, dir: %q, owner: shop}}", s.dir))
+	writeSettings(t, settings, fmt.Sprintf("pools: {app: {command: [sh, -c], protocol: lines, workers: 3, dir: %q, owner: shop, allow: [shop, ann]}}", s.dir))
 	awaitJoin(s.withHome().start(append(s.joinLine(), "--config", settings)...))
 	job := func(script string) []string { return []string{"exec", "app", "--", script} }
 	shop.await(`up`, job("echo up")...)
@@ -32,6 +32,7 @@ func TestAppOwner_itsJobsHaveItsRightsOnAJoinedMachine(t *testing.T) {
 	shop.expect(7, advice, job("./td schedule list")...)
 	shop.expect(7, advice, job("./td runs")...) // An empty list would be a wrong answer.
 	shop.expect(0, `a-child`, job("./td logs -f $(./td exec app --queue -- 'echo a-child')")...)
+	shop.expect(0, `a-grandchild`, job(`./td exec app -- './td logs -f $(./td exec app --queue -- "echo a-grandchild")'`)...)
 	succeed(t, os.WriteFile(owners, []byte("*\nshop\n"), 0o600))
 
 	shop.expect(0, `of-the-web`, job("./td runs -o json")...)

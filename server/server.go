@@ -107,8 +107,8 @@ func (s *Server) ServerToken(ctx context.Context) (string, error) {
 // LoginToken makes a token with the scope call, for a client. All that the client starts belongs to owner. The token is
 // stored, and valid until "tandem token revoke", so do not make a new one at each start.
 //
-// Joined machines can list the runs and use the schedules of owner only if the file keys/owners in Dir allows that. In a
-// new cluster, add owner there as a line. The server's own node needs no such line.
+// Joined machines can act as owner only within its jobs, unless you add owner as a line to the file keys/owners in Dir.
+// The server's own node needs no such line.
 func (s *Server) LoginToken(ctx context.Context, owner string) (string, error) {
 	if _, err := keys.NewSecret(owner); err != nil {
 		return "", fmt.Errorf("make a token: %w: %w", cluster.ErrMisuse, err)

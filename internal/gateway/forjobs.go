@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/openapi"
@@ -129,6 +130,7 @@ func (f *ForJobs) admit(ctx context.Context, token string) (_ context.Context, c
 		return nil, "", web.Problemf(http.StatusUnauthorized, "token", "%v, so the job can no longer call others", err).
 			WithHint("start the work again with a valid token; if a schedule has started it, add that schedule again")
 	}
+	ctx = queue.WithProof(ctx, queue.Proof{Job: granted.Lineage, Origin: granted.Origin})
 	return grant.With(ctx, granted), granted.Caller, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/internal/serve/openapi"
@@ -50,7 +51,7 @@ func admitSender(ctx context.Context, _ string) (_ context.Context, caller strin
 	if s.Owner == "" { // To some routes, that would mean all owners.
 		return nil, "", web.Problemf(http.StatusUnauthorized, "token", "the request names no owner")
 	}
-	return work.WithOrigin(ctx, s.Origin), s.Owner, nil
+	return queue.WithProof(work.WithOrigin(ctx, s.Origin), queue.ProofFor(s)), s.Owner, nil
 }
 
 // ForCommand returns the gateway of a command that has joined the cluster as the node n. The command holds the keys of the

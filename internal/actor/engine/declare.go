@@ -72,8 +72,12 @@ func (d *declarer) add(ctx context.Context, a *Actor) error {
 	defer func() { <-d.turn }()
 	d.actors = append(d.actors, a)
 	d.start.Do(func() { d.node.Go(d.repeat) })
-	if why := d.send(ctx).Invalid[a.ID.Name]; why != "" {
+	receipt := d.send(ctx)
+	if why := receipt.Invalid[a.ID.Name]; why != "" {
 		return fmt.Errorf("%w: %s", fault.ErrMisuse, why)
+	}
+	if why := receipt.Denied[a.ID.Name]; why != "" {
+		return fmt.Errorf("%w: %s", fault.ErrDenied, why)
 	}
 	return nil
 }
@@ -83,7 +87,11 @@ func (d *declarer) repeat(ctx context.Context) {
 	for sleep.For(ctx, declarePause) == nil {
 		d.turn <- struct{}{}
 		if !time.Now().Before(d.due) {
-			for _, why := range d.send(ctx).Invalid {
+			receipt := d.send(ctx)
+			for _, why := range receipt.Invalid {
+				d.warn(why)
+			}
+			for _, why := range receipt.Denied {
 				d.warn(why)
 			}
 		}

@@ -3,6 +3,7 @@
 package nodebackend
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/tandem-actors/tandem/cluster"
@@ -11,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/backend"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
@@ -35,7 +37,7 @@ type nodeBackend struct {
 // Config.Owner, so the rule for pools that name their owner applies; see package owners.
 func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	if !isAboutOwner(r.Op) {
-		return b.Backend.Try(ctx, r)
+		return b.tryInName(ctx, r)
 	}
 	if identity.CheckName(r.Owner) != nil { // It becomes part of a subject, whose length is limited.
 		return runapi.Fail(runapi.Misuse, "%.40q is no name of an owner", r.Owner)
@@ -57,6 +59,35 @@ func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	}
 	defer release()
 	return b.Backend.Try(ctx, r)
+}
+
+// tryInName carries out r, unless it is from a machine that may not act as its owner. The dispatcher decides that for what it
+// gets, so only other work needs a question.
+func (b nodeBackend) tryInName(ctx context.Context, r runapi.Request) runapi.Answer {
+	self := b.node.ID().Node.UUID
+	if b.isForMachines {
+		state, _ := cluster.Current(ctx)
+		r.Asker = state.Peer.Node.UUID
+	}
+	check := func(asker identity.UUID) error {
+		q := queue.NameQuestion{Proof: queue.ProofFor(r.Sender), Owner: r.Owner}
+		q.Asker = asker
+		return grant.CheckName(ctx, b.node, q)
+	}
+	if r.Op == runapi.Call {
+		if err := check(cmp.Or(r.Asker, self)); queue.IsRefused(err, queue.ForeignName) {
+			return runapi.Fail(runapi.Denied, "%v", err)
+		} else if err != nil {
+			return runapi.Outage(false, "%v", err)
+		}
+	}
+	a := b.Backend.Try(ctx, r)
+	isDeniedToOther := b.isForMachines && a.Failure != nil && a.Failure.Kind == runapi.Denied
+	// A node with the shared key may have asked a machine. It then tries another node.
+	if isDeniedToOther && queue.IsRefused(check(self), queue.ForeignName) && check(r.Asker) == nil {
+		return runapi.Outage(false, "the joined machine of the node %v may not act as %q", b.node.ID(), r.Owner)
+	}
+	return a
 }
 
 // isAboutOwner reports whether op finds work by its owner, and not by an id.

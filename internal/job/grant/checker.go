@@ -98,6 +98,9 @@ func (c *Checker) Admit(ctx context.Context, n *cluster.Node, g *Grant) (context
 	if !ok {
 		return ctx, nil
 	}
+	if o.IsOnlyProof {
+		return o.Attach(ctx), nil
+	}
 	f := c.check(ctx, nodeSource{n}, o)
 	return f.origin.Attach(ctx), f.err()
 }
@@ -106,7 +109,7 @@ func (c *Checker) Admit(ctx context.Context, n *cluster.Node, g *Grant) (context
 // revoked or expired. Watch returns nil if the job has no such token.
 func (c *Checker) Watch(n *cluster.Node, g *Grant) func() error {
 	o, ok := parseOrigin(g.Origin)
-	if !ok {
+	if !ok || o.IsOnlyProof {
 		return nil
 	}
 	return func() error { return c.peekAndRefresh(nodeSource{n}, o).err() }

@@ -56,7 +56,7 @@ type Grant struct {
 	Calls   []string         // The actors that it may call.
 	Waiter  lend.Waiter      // It records what the job waits for.
 	// IsOwner says that the job works for the owner which its pool names. It may then do to Calls all that a token of
-	// that owner with the scope call may, and it has no Origin.
+	// that owner with the scope call may, and its Origin is only a proof.
 	IsOwner bool
 	// Awaited is the work whose results the job may read, or nil.
 	Awaited *attempt.Awaited

@@ -19,12 +19,15 @@ type Origin struct {
 	keys.Ref
 	IsListed bool          // The registrars have had the token.
 	Gateway  identity.UUID // Otherwise, the node that has admitted it.
+	// IsOnlyProof says that the job does not end with the token. It only shows the servers whose job it is.
+	IsOnlyProof bool
 }
 
 // The flags in the text of an origin.
 const (
 	flagLabel = 1 << iota
 	flagListed
+	flagOnlyProof
 )
 
 // originSize is how many bytes an origin has without its gateway: the prefix, the expiry and the flags.
@@ -44,6 +47,9 @@ func (o Origin) text() string {
 	}
 	if o.IsListed {
 		flags |= flagListed
+	}
+	if o.IsOnlyProof {
+		flags |= flagOnlyProof
 	}
 	data := append(make([]byte, 0, originSize+len(o.Gateway)), o.Prefix[:]...)
 	data = binary.BigEndian.AppendUint64(data, uint64(o.Expires))
@@ -69,6 +75,23 @@ func parseOrigin(text string) (o Origin, ok bool) {
 	// so they, and not the gateway, are asked whether it was revoked.
 	o.NeedsLabel = flags&flagLabel != 0
 	o.IsListed = flags&flagListed != 0
+	o.IsOnlyProof = flags&flagOnlyProof != 0
 	copy(o.Gateway[:], data[originSize:])
 	return o, true
+}
+
+// IsTokenOf reports whether origin, the text of an [Origin], names a valid token of owner. tokens may be nil.
+func IsTokenOf(tokens *keys.TokenSet, owner, origin string) bool {
+	o, ok := parseOrigin(origin)
+	return ok && tokens != nil && tokens.IsOf(o.Ref, owner)
+}
+
+// OnlyProof returns origin, the text of an [Origin] or "", with IsOnlyProof.
+func OnlyProof(origin string) string {
+	o, ok := parseOrigin(origin)
+	if !ok {
+		return ""
+	}
+	o.IsOnlyProof = true
+	return o.text()
 }

@@ -47,7 +47,7 @@ func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.
 		return none, err
 	}
 	defer s.leave(&s.jobs)
-	if err := s.pool.Admit(ctx); err != nil {
+	if err := s.pool.admitJob(ctx); err != nil {
 		return none, err
 	}
 	args := make([]string, len(arg.Args))

@@ -85,7 +85,7 @@ func (s *settings) issueToken(j *job) string {
 	j.grant.Lineage = parent.LineageOf(j.ctx)
 	j.grant.IsOwner = s.Owner != "" && j.owner == s.Owner
 	if j.grant.IsOwner {
-		j.grant.Calls, j.grant.Origin = s.callsOfOwner(), ""
+		j.grant.Calls, j.grant.Origin = s.callsOfOwner(), grant.OnlyProof(work.OriginOf(j.ctx))
 	} else {
 		j.grant.Calls, j.grant.Origin = s.Calls, work.OriginOf(j.ctx)
 	}

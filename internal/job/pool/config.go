@@ -167,6 +167,8 @@ type Config struct {
 	MaxMessage int `yaml:"-"`
 	// Jobs lets gateways watch the jobs of the pool. It may be nil.
 	Jobs *parent.Jobs `yaml:"-"`
+	// CheckCaller returns an error if the caller of the endpoint that runs in ctx may not use its name. It may be nil.
+	CheckCaller func(ctx context.Context) error `yaml:"-"`
 	// Grants gets the tokens of jobs. Only Calls and Owner need it.
 	Grants *grant.Table `yaml:"-"`
 	// Waits lets jobs lend their seats. It may be nil.

@@ -119,7 +119,7 @@ func badArgument(endpoint string, why error) error {
 // runJob checks that the caller may use the pool, runs one job, and returns its result. With the protocol Lines, the
 // job is a plain program, and arg holds its arguments and input. opener is the caller's stream, or nil for a call.
 func (p *Pool) runJob(ctx context.Context, endpoint string, arg payload, format string, opener *child) (payload, error) {
-	if err := p.Admit(ctx); err != nil {
+	if err := p.admitJob(ctx); err != nil {
 		return null, err
 	}
 	j := &job{ctx: ctx, endpoint: endpoint, arg: arg, format: format, opener: opener}

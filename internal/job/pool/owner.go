@@ -61,6 +61,19 @@ func (p *Pool) Admit(ctx context.Context) error {
 	return p.Allows(ownerOf(state.Peer))
 }
 
+// admitJob is [Pool.Admit] for a job. Where the caller's name gives access, that name must also be the caller's to use.
+func (p *Pool) admitJob(ctx context.Context) error {
+	s := p.config()
+	if err := p.Admit(ctx); err != nil || s.CheckCaller == nil || len(s.Allow) == 0 {
+		return err
+	}
+	err := s.CheckCaller(ctx)
+	if queue.IsRefused(err, queue.ForeignName) {
+		return &notAllowedError{err.Error()}
+	}
+	return err
+}
+
 // Allows returns an error if owner may not use the pool.
 func (p *Pool) Allows(owner string) error { return p.config().allows(owner) }
 

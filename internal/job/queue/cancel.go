@@ -10,7 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// A Cancel cancels the runs that have not begun. It may be repeated with the same id. Except for Span, its fields and
+// A Cancel cancels the runs that have not begun. It may be repeated with the same id. Except for Span and Proof, its fields and
 // their keys are those of a [journal.KeptCancel], which the previous release uses in its place.
 type Cancel struct {
 	ID       identity.UUID    `cbor:"1,keyasint"`
@@ -25,6 +25,8 @@ type Cancel struct {
 
 	// Span is the parent of the spans that the cancel causes, however late it arrives.
 	Span telemetry.Carrier `cbor:"40,keyasint,omitzero"`
+
+	Proof Proof `cbor:"91,keyasint,omitzero"`
 }
 
 // KeptFor returns c in the form that registrars keep for a silent node.

@@ -80,6 +80,8 @@ func (e *RefusedError) Unwrap() error {
 		return fault.ErrNoEndpoint
 	case Invalid, IDReused, Stopped:
 		return fault.ErrMisuse
+	case ForeignName:
+		return fault.ErrDenied
 	case NoRoomForKey:
 		return journal.ErrKeyRefused
 	default:
@@ -87,21 +89,20 @@ func (e *RefusedError) Unwrap() error {
 	}
 }
 
-// typeUniqueHeld is the label by which a client knows the refusal [UniqueHeld] after a node has passed it on.
-const typeUniqueHeld = "unique_held"
+// refusalTypes has the labels by which a client knows refusals after a node has passed them on.
+var refusalTypes = map[Refusal]string{UniqueHeld: "unique_held", ForeignName: "foreign_name"}
 
 // ErrorType returns the label of the error for other nodes. Most refusals have none of their own.
-func (e *RefusedError) ErrorType() string {
-	if e.Refusal == UniqueHeld {
-		return typeUniqueHeld
-	}
-	return ""
-}
+func (e *RefusedError) ErrorType() string { return refusalTypes[e.Refusal] }
 
 // FromNode returns the refusal of the queue that a node has passed on as err, or else err.
 func FromNode(err error) error {
-	if remote, ok := errors.AsType[*fault.RemoteError](err); ok && remote.Type == typeUniqueHeld {
-		return &RefusedError{UniqueHeld, remote.Message}
+	if remote, ok := errors.AsType[*fault.RemoteError](err); ok {
+		for refusal, label := range refusalTypes {
+			if remote.Type == label {
+				return &RefusedError{refusal, remote.Message}
+			}
+		}
 	}
 	return err
 }
@@ -132,6 +133,7 @@ type Client struct {
 	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
 	level    atomic.Int64              // That of the last answer.
 	sharing  sharing
+	passed   passedNames
 }
 
 // Ask sends r to the dispatcher, and retries until it gets an answer or askTimeout passes. A refusal is returned as a

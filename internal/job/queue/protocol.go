@@ -107,6 +107,7 @@ const (
 	StillAnswers                    // The node of a [Gone] has just answered.
 	Stopped                         // The tree, the batch or the owner of the run's parent has been canceled.
 	UniqueHeld                      // An open run of another function has the unique text.
+	ForeignName                     // A joined machine uses the name of a login outside of its jobs.
 )
 
 // isPermanent reports whether every other copy of the same start will be refused, too.
@@ -131,6 +132,8 @@ type Add struct {
 
 	// AfterList has the members of the list for which the run waits. A retry may leave them to the store.
 	AfterList []identity.UUID `cbor:"26,keyasint,omitempty"`
+
+	Proof Proof `cbor:"91,keyasint,omitzero"`
 }
 
 // Waiting is what a store keeps of a run only until that begins or ends.

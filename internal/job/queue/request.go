@@ -12,7 +12,7 @@ import (
 //	doing runs       [Declare], [DeclareActors], [*Exchange], [Fetch], [*Gone], [*Loss]
 //	large contents   [*Piece], [FetchPiece]
 //	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]
-//	asking           [Ping], [StatusQuery], [Forecast], [Waiters]
+//	asking           [Ping], [StatusQuery], [Forecast], [Waiters], [*NameQuestion]
 //
 // [EncodeRequest] turns it into a message; [Marshal] does not.
 type Request interface {
@@ -65,6 +65,8 @@ func IsSample(r Request) bool {
 	switch r := r.(type) {
 	// These only inform users: when runs of silent nodes become lost, and why runs wait.
 	case Forecast, Waiters:
+		return true
+	case *NameQuestion:
 		return true
 	case StatusQuery:
 		return r.IsSample

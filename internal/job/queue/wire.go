@@ -40,6 +40,8 @@ type wireRequest struct {
 	Piece      *Piece      `cbor:"88,keyasint,omitempty"`
 	FetchPiece *FetchPiece `cbor:"89,keyasint,omitempty"`
 
+	Name *NameQuestion `cbor:"91,keyasint,omitempty"`
+
 	goworker.DeclarationField
 
 	// Newer wraps a request. Only release 0.6.0 sends it, but the services of users may stay at that release.
@@ -70,6 +72,7 @@ func (r Waiters) putInto(w *wireRequest)          { w.Waiters = r }
 func (r *ScheduleRequest) putInto(w *wireRequest) { w.Schedule = r }
 func (r *Piece) putInto(w *wireRequest)           { w.Piece = r }
 func (r FetchPiece) putInto(w *wireRequest)       { w.FetchPiece = &r }
+func (r *NameQuestion) putInto(w *wireRequest)    { w.Name = r }
 
 // appendRequests appends a request for each field of w that is set.
 func (w *wireRequest) appendRequests(all []Request) []Request {
@@ -131,6 +134,9 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	}
 	if w.Schedule != nil {
 		all = append(all, w.Schedule)
+	}
+	if w.Name != nil {
+		all = append(all, w.Name)
 	}
 	all = w.appendContentRequests(all)
 	if w.Newer != nil {

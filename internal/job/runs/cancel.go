@@ -37,6 +37,7 @@ func (c Client) stamp(ctx context.Context, cancel queue.Cancel, scope string) qu
 	cancel.ID = identity.New()
 	cancel.Wave, cancel.Span = canceltrace.From(ctx).Step(scope)
 	cancel.By = cmp.Or(cancel.By, c.self(ctx))
+	cancel.Proof = queue.ProofOf(ctx)
 	return cancel
 }
 

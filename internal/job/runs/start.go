@@ -138,6 +138,8 @@ func asRefusal(manager *cluster.Portal, err error) error {
 	// The run asks to be killed if its node loses the registrars (a lease), and this node cannot enforce that.
 	case refusesLease(manager, err):
 		return job.Refuse(job.CodeNoQueue, err)
+	case queue.IsRefused(err, queue.ForeignName):
+		return job.Refuse(job.CodeNotAllowed, err)
 	}
 	return err
 }

@@ -90,6 +90,7 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 		Checked: r.IsChecked,
 		Pool:    r.Pool,
 		GoActor: r.GoActor,
+		Proof:   queue.ProofOf(ctx),
 		Waiting: queue.Waiting{
 			Request: data, Size: len(data), Endpoint: r.Spec.Wanted(), Replace: r.Spec.Replace, AtOnce: r.Spec.AtOnce, Private: r.IsPrivate,
 			Limits: &queue.Limits{LostAfter: r.Spec.LostAfter, Timeout: cmp.Or(r.Spec.Timeout, DefaultTimeout), IsDefault: r.Spec.Timeout == 0},
@@ -127,7 +128,7 @@ func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 		return none, &UnconfirmedError{r.ID, err}
 	case err == nil && a.Run == nil:
 		return none, &UnconfirmedError{r.ID, errNoRunInAnswer}
-	case a.Refusal == queue.NotAllowed:
+	case a.Refusal == queue.NotAllowed, a.Refusal == queue.ForeignName:
 		return none, job.Refuse(job.CodeNotAllowed, err)
 	// The key was used for a different request, or it led to another owner's run, which must not be shown.
 	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By):

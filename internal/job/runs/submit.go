@@ -124,7 +124,9 @@ func (s Starter) tryQueue(ctx context.Context, name string, spec job.Spec) (star
 	started.Run, err = s.queueThroughNode(ctx, name, spec)
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
 	// After an unconfirmed try, a node may have added the run already.
-	if isKnown && !isUnconfirmed(err) && isUnchecked {
+	isLeftOver := isKnown && !isUnconfirmed(err) && isUnchecked
+	// A joined machine has checked the run, but may not use a name that the dispatcher has just accepted from this node.
+	if isLeftOver || queue.IsRefused(err, queue.ForeignName) {
 		// This makes the dispatcher skip the check.
 		r.IsChecked = true
 		return s.Add(ctx, &r)

@@ -125,7 +125,7 @@ func (c Client) stopTree(ctx context.Context, o *Order) (Stopped, error) {
 		tree.Chain, tree.Reach = tree.Cancel.ID, grant.ReachOf(ctx)
 	}
 	_, canceled, err := c.queueClient().Tree(ctx, tree)
-	if queue.IsRefused(err, queue.NotAllowed) {
+	if queue.IsRefused(err, queue.NotAllowed) || queue.IsRefused(err, queue.ForeignName) {
 		return failed, job.Refuse(job.CodeNotAllowed, err)
 	}
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/process/memlimit"
@@ -162,6 +163,7 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	cfg.NodeMemory = memlimit.Get()
 	cfg.MaxMessage = s.node.MaxMessage()
 	cfg.Jobs = s.jobs
+	cfg.CheckCaller = func(ctx context.Context) error { return grant.CheckCaller(ctx, s.node) }
 	cfg.Waits = s.waits
 	cfg.Values = s.Values
 	cfg.Grants = s.Grants

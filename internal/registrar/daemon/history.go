@@ -52,7 +52,8 @@ func (r *registrar) startHistory() (err error) {
 		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger, OnEnd: r.outcomes.Count},
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
-		Fork: enroll.ForkIn(r.cfg.StateDir), StoresLeases: r.cfg.IsStateless, Versions: func() map[string]string { return versionsOf(r.discovery.Status()) },
+		Machines: r.machinesForQueue(),
+		Fork:     enroll.ForkIn(r.cfg.StateDir), StoresLeases: r.cfg.IsStateless, Versions: func() map[string]string { return versionsOf(r.discovery.Status()) },
 	})
 	// If the user named no state directory, the default one may be left from a larger cluster. beganIdle records that
 	// no runs wait in it, so that the registrar may serve alone at once, without waiting for the others.

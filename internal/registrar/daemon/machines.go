@@ -9,6 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/machines"
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
@@ -68,9 +70,21 @@ func (r *registrar) dialData(ctx context.Context, url, name string) error {
 		isNeeded := func() bool { return len(s.State.Roster().Machines) > 0 }
 		r.data.guard, err = machines.StartGuard(bus, machines.GuardConfig{
 			Realm: r.cfg.Realm, Broker: r.broker, IsNeeded: isNeeded, AccessOf: r.accessOfMachines, Logger: r.cfg.Logger,
+			IsTokenOf: func(owner, origin string) bool { return grant.IsTokenOf(r.keys.apiTokens(), owner, origin) },
 		})
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return machines.ServeNames(bus, r.cfg.Realm, r.data.guard)
+}
+
+// machinesForQueue returns what the dispatcher asks about joined machines, or nil for a plain registrar.
+func (r *registrar) machinesForQueue() dispatch.Machines {
+	if r.data.guard == nil {
+		return nil
+	}
+	return r.data.guard
 }
 
 // accessOfMachines returns whether any node may work for owner. The nodes of a plain registrar all have the shared key.

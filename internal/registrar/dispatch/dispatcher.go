@@ -47,6 +47,8 @@ type Config struct {
 	KeptCancels func(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error)
 	// Versions returns the version of each other server, or "" if that is unknown. It may be nil.
 	Versions func() map[string]string
+	// Machines is nil unless machines can join with keys of their own.
+	Machines Machines
 	// Fork is the id that the store takes if it turns out to be a copy. It is zero unless the store is known to be
 	// in a new place, because nodes must notice a return to the state before a failover or a restore (Q23).
 	Fork identity.UUID
@@ -93,6 +95,9 @@ type call struct {
 	answer  queue.Answer
 	roots   []identity.UUID // Of its tree.
 	shared  *Shared         // Nil unless it asks for the shared runs of its tree.
+
+	needsProof bool          // A joined machine uses the name of a login; see names.go.
+	sender     identity.UUID // It is set only then.
 
 	// These are for starts that share a message; see adds.go.
 	message      *sharedCall
@@ -211,9 +216,9 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 			d.cfg.answer(reply, refusal(queue.Invalid, "a message may have from 1 to %d starts", queue.MaxAdds))
 			return
 		}
-		in.put(&call{message: splitAdds(r, sent, reply), size: len(data)})
+		d.admit(in, reply, &call{message: splitAdds(r, sent, reply), size: len(data)})
 	default:
-		in.put(&call{request: r, sent: sent, reply: reply, size: len(data)})
+		d.admit(in, reply, &call{request: r, sent: sent, reply: reply, size: len(data)})
 	}
 }
 

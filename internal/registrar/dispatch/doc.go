@@ -129,6 +129,9 @@
 //	    the run is private.
 //	Q38 The commit of a final end answers the clients that wait for it. They get the end
 //	    only if it is the whole report of the run's node. Others are sent to that node.
+//	Q39 A joined machine queues a run or cancels a tree as a login only with the proof of an
+//	    open job of that login, and declares none of its schedules. Without a proof, another
+//	    cancel names the login as unverified. That also holds if a server passes it on.
 //
 // Schedules have these rules:
 //
@@ -161,6 +164,7 @@
 // queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go
 // gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them.
 // hold_begin.go puts them on hold, and hold.go releases them. status*.go and why.go describe the queue.
+// names.go checks the names that machines use.
 // adds.go splits a message with several starts. chain.go finds the steps of a chain.
 // entities.go has what differs for the runs of entities.
 // deploy.go finds code that fits a run. earlier.go reads what earlier releases have stored.

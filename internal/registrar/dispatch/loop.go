@@ -98,6 +98,9 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	needsProof := false
 	for _, c := range calls {
 		named = s.appendIDs(named, c.request)
+		if c.needsProof {
+			named = append(named, jobOf(c))
+		}
 		// senderTime comes from another process's clock, so that a local clock that is far ahead cannot make everything
 		// look old. Samples may come from this registrar, so they do not set it.
 		if !queue.IsSample(c.request) {
@@ -110,6 +113,9 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	}
 	if err := s.round.read(ctx, named); err != nil {
 		return err
+	}
+	for _, c := range calls {
+		s.checkName(c)
 	}
 	// Read the other entries that calls refer to, and act on ended dependencies, delays and expiries. With
 	// isMaintenanceDue, also do the periodic checks, such as for lost runs.

@@ -233,10 +233,10 @@ func (st *scheduleTable) serve(ctx context.Context, calls []*call, isMaintenance
 		case queue.Declare:
 			// A node may also declare only its pools, which are not handled here.
 			if r.Schedules != nil {
-				st.noteDeclared(r.Schedules)
+				st.noteDeclared(r.Schedules, c.needsProof)
 			}
 		case queue.DeclareActors:
-			c.answer.Receipt = st.noteActors(r.Declaration)
+			c.answer.Receipt = st.noteActors(r.Declaration, c.needsProof)
 		case queue.CancelRuns:
 			c.answer.More = st.pauseCanceled(r.Cancel)
 		case *queue.ScheduleRequest:

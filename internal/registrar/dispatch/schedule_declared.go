@@ -22,20 +22,29 @@ type declaration struct {
 	pools      map[string][]queue.Schedule
 	pending    map[string][]queue.Schedule // Those of pools that have not been seen up since. The store may lack them.
 	typos      map[*queue.Schedule]error   // The schedules in pools whose expressions a new schedule cannot have.
+	denied     []queue.SuspectSchedule     // Those of logins, which a machine may not declare. pools lacks them.
 	receivedAt time.Time
 }
 
 // noteDeclared remembers which schedules the pools of a node declare. It stores nothing itself. Each pool with
 // schedules is marked as pending, and the flag prompts a later pass that stores them if the pool is alive on that node.
-func (st *scheduleTable) noteDeclared(d *queue.Declared) {
+func (st *scheduleTable) noteDeclared(d *queue.Declared, needsProof bool) {
+	var denied []queue.SuspectSchedule
+	if needsProof {
+		denied = st.withoutLogins(d)
+	}
+	for _, s := range denied {
+		// Log: A joined machine declares a schedule for a login that `keys/owners` does not name. Its node tries again twice a minute.
+		st.cfg.Logger.Warn("schedule of a login denied", slog.String("schedule", s.Name), slog.String("reason", s.Reason))
+	}
 	pending := maps.Clone(d.Pools)
 	maps.DeleteFunc(pending, func(_ string, all []queue.Schedule) bool { return len(all) == 0 })
-	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, typos: typosIn(d), receivedAt: st.round.now}
+	st.declared[d.Node] = &declaration{pools: d.Pools, pending: pending, typos: typosIn(d), denied: denied, receivedAt: st.round.now}
 	st.hasNewDeclarations, st.compared = true, nil
 }
 
 // noteActors remembers which schedules the Go actors of a node declare. Such a node has no pools.
-func (st *scheduleTable) noteActors(d *goworker.Declaration) *goworker.Receipt {
+func (st *scheduleTable) noteActors(d *goworker.Declaration, needsProof bool) *goworker.Receipt {
 	declared, receipt := schedules.OfActors(d)
 	for name, all := range declared.Pools {
 		for i := range all {
@@ -43,7 +52,15 @@ func (st *scheduleTable) noteActors(d *goworker.Declaration) *goworker.Receipt {
 			st.pools.noteEndpoint(name, all[i].Template.Waiting.Endpoint, true)
 		}
 	}
-	st.noteDeclared(declared)
+	st.noteDeclared(declared, needsProof)
+	if denied := st.declared[d.Node].denied; denied != nil {
+		receipt.Denied = make(map[string]string)
+		for _, s := range d.Schedules {
+			if name := s.Actor + "/" + s.Endpoint; slices.ContainsFunc(denied, func(s queue.SuspectSchedule) bool { return s.Name == name }) {
+				receipt.Denied[s.Actor] = "schedule " + name + ": " + denied[0].Reason
+			}
+		}
+	}
 	return receipt
 }
 

@@ -42,9 +42,11 @@ func (st *scheduleTable) suspects() queue.SuspectSchedules {
 	return all
 }
 
-// refusedDeclarations returns the schedules that live pools declare with a typo, and that are not stored with it.
+// refusedDeclarations returns the schedules that live pools declare with a typo, and that are not stored with it,
+// and those that a machine may not declare.
 func (st *scheduleTable) refusedDeclarations() (refused []queue.SuspectSchedule) {
 	for node, d := range st.declared {
+		refused = append(refused, d.denied...)
 		for s, typo := range d.typos {
 			c := st.all[s.ScheduleKey]
 			isStored := c != nil && c.Cron == s.Cron

@@ -49,7 +49,7 @@ func waitingWeight(w *queue.Waiting) int {
 		size += len(p.Extras.Reach)
 	}
 	if c := w.Cancel; c != nil {
-		size += len(c.Owner) + actorWeight(&c.By) + len(c.Reason)
+		size += len(c.Owner) + actorWeight(&c.By) + len(c.Reason) + len(c.Proof.Job) + len(c.Proof.Origin)
 	}
 	if end := w.AfterEnd; end != nil {
 		size += len(end.State) + actorWeight(&end.Canceller) + len(end.Reason)

@@ -40,6 +40,8 @@ type Config struct {
 	QueueFor []string
 	Versions func() map[string]string
 	Fork     identity.UUID
+	// Machines is that of [dispatch.Config].
+	Machines dispatch.Machines
 	// StoresLeases and Traces are those of [dispatch.Config], too.
 	StoresLeases bool
 	Traces       trace.TracerProvider

@@ -22,10 +22,13 @@
 //	M8  A node that names an owner may list and manage that owner's work, if operators
 //	    allow the owner. Other nodes, and questions about other owners, gain nothing.
 //	    Every machine may use the schedules of the default owner, unless a login has that name.
+//	M9  A machine acts as a login only within that login's jobs, or if operators allow the
+//	    owner. The dispatcher enforces that for the queue, and nodes ask about other work.
 //
 // # Inside
 //
 // login.go labels the clients of the broker. rights.go and owners.go say what a machine may ask, and guard.go enforces that.
+// names.go says who may use the name of a login.
 // record.go merges what is known about a machine, without I/O, and tracker.go stores it. list.go and remove.go answer
 // operators. cordon.go closes machines to new work. absences.go measures how long they are gone, and expire.go
 // removes ephemeral ones. vanished.go tells a crash from a stop.

@@ -35,11 +35,12 @@ type Handler = func(subject, reply string, data []byte)
 
 // A GuardConfig configures a [Guard]. All fields are required.
 type GuardConfig struct {
-	Realm    string
-	Broker   Broker
-	IsNeeded func() bool                      // While it returns false, all requests pass.
-	AccessOf func(owner string) owners.Access // Whether machines may work for owner.
-	Logger   *slog.Logger
+	Realm     string
+	Broker    Broker
+	IsNeeded  func() bool                      // While it returns false, all requests pass.
+	AccessOf  func(owner string) owners.Access // Whether machines may work for owner.
+	IsTokenOf func(owner, origin string) bool  // Whether the origin of a job names a valid token of owner.
+	Logger    *slog.Logger
 }
 
 // A Guard keeps machines from asking what they may not (M1).
@@ -175,18 +176,35 @@ func (g *Guard) cachedRole(node identity.UUID) string {
 // requests are restricted, and calls f with the result. f is not called if node is zero or unknown to all servers, if
 // the guard is closed, or if too many lookups are under way. The sender then repeats its request.
 func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
+	if node == (identity.UUID{}) {
+		return
+	}
+	g.inBackground(func() {
+		ctx, stop := g.lookupContext()
+		defer stop()
+		if sender := g.lookUp(ctx, node); sender != "" {
+			f(sender)
+		}
+	})
+}
+
+// lookupContext limits the lookups for one request.
+func (g *Guard) lookupContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(g.life, lookupTimeout)
+}
+
+// inBackground starts lookup, unless the guard is closed or too many are under way.
+func (g *Guard) inBackground(lookup func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if node == (identity.UUID{}) || g.life.Err() != nil {
+	if g.life.Err() != nil {
 		return
 	}
 	select {
 	case g.slots <- struct{}{}:
 		g.lookups.Go(func() {
 			defer func() { <-g.slots }()
-			if sender := g.lookUp(node); sender != "" {
-				f(sender)
-			}
+			lookup()
 		})
 	default:
 	}
@@ -195,12 +213,10 @@ func (g *Guard) withSender(node identity.UUID, f func(sender string)) {
 // lookUp asks all registrars whether node may make any request (roleTrusted), or runs on an enrolled machine, whose
 // requests are restricted. It returns "" without a valid answer. A node's role never changes, so answers are cached. A
 // full cache is cleared to bound its memory.
-func (g *Guard) lookUp(node identity.UUID) string {
+func (g *Guard) lookUp(ctx context.Context, node identity.UUID) string {
 	if sender := g.cachedRole(node); sender != "" {
 		return sender
 	}
-	ctx, stop := context.WithTimeout(g.life, lookupTimeout)
-	defer stop()
 	answer, err := g.bus.Request(ctx, g.lookupSubject(), []byte(node.String()))
 	sender := string(answer)
 	if err != nil || sender != roleTrusted && sender != roleMachine {

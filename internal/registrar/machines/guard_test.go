@@ -61,7 +61,8 @@ func atGate(t *testing.T, test func(*gate)) {
 		start := func(labels ...string) *Guard {
 			guard, err := StartGuard(g, GuardConfig{
 				Realm: "default", Broker: &server{labels: labels}, Logger: slog.New(slog.DiscardHandler),
-				IsNeeded: func() bool { return g.isNeeded },
+				IsNeeded:  func() bool { return g.isNeeded },
+				IsTokenOf: func(owner, origin string) bool { return origin == "token of "+owner },
 				AccessOf: func(owner string) owners.Access {
 					switch owner {
 					case g.excluded:
@@ -340,4 +341,32 @@ func TestGuard_M8_takesOnlyTheQueueForAskedAboutSchedules(t *testing.T) {
 			t.Errorf("a question to %s is about schedules: %v", topic, got)
 		}
 	}
+}
+
+func TestGuard_M9_saysWhichNodeNeedsAProofForAName(t *testing.T) {
+	atGate(t, func(g *gate) {
+		g.excluded = "ann"
+		if err := ServeNames(g, "default", g.guard); err != nil {
+			g.t.Fatal(err)
+		}
+		for _, c := range []struct {
+			asker         identity.UUID
+			owner, origin string
+			want          queue.NameAnswer
+		}{
+			{trustedNode, "ann", "", queue.AnyName},
+			{machineNode, "shop", "", queue.OpenName},
+			{machineNode, "ann", "token of ann", queue.ByToken},
+			{machineNode, "ann", "token of bob", queue.NeedsARun},
+			{identity.UUID{3}, "ann", "", ""},
+		} {
+			q := queue.NameQuestion{Proof: queue.Proof{Asker: c.asker, Origin: c.origin}, Owner: c.owner}
+			ctx, stop := context.WithTimeout(g.t.Context(), 2*lookupTimeout)
+			got, err := g.MemoryBus.Request(ctx, queue.NameSubject("default", trustedNode.String()), queue.Marshal(q))
+			stop()
+			if queue.NameAnswer(got) != c.want {
+				g.t.Errorf("%+v: the answer is %q, %v", c, got, err)
+			}
+		}
+	})
 }

@@ -50,6 +50,7 @@ type Declaration struct {
 // A Receipt answers a [Declaration].
 type Receipt struct {
 	Invalid map[string]string // By the name of an actor, why one of its schedules is refused.
+	Denied  map[string]string `cbor:",omitempty"` // The same, if the node may not act as their owner.
 }
 
 // A DeclarationField is the field for a [Declaration] in a request to the dispatcher. Programs do not link package queue,

@@ -88,7 +88,7 @@ func DenyOwner(owner string) Answer {
 func HintOwners(owner string) string {
 	return "an operator must add the line " + owner + " to the file keys/owners in the state directory of one server " +
 		"(with --keys-from or Helm, to the file owners in that directory or Secret), which needs no restart; " +
-		"an owner that is also the name of a token needs that line, which lets every joined machine read the history of that token"
+		"an owner that is also the name of a token needs that line, which lets every joined machine act as that token and read its history"
 }
 
 // Errorf returns an error that matches the error value of kind.

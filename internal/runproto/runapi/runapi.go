@@ -120,6 +120,7 @@ type Sender struct {
 	Owner, User string
 	Parent      identity.UUID // The run whose handler sends the request, or zero.
 	Origin      string        // Names the token that has started Parent; see package work.
+	Asker       identity.UUID `cbor:"-"` // The node that has sent the request to the backend of another, or zero.
 }
 
 // A Command says how to run a program. It has bytes, because its texts need not be UTF-8.

@@ -127,7 +127,8 @@ func localOwner(r *http.Request) (string, *Problem) {
 // withCaller returns r with its admission and caller in the context, or an error if [HeaderFor] is not a valid name.
 // name is what its token proves. It is empty on a server without tokens.
 func (g *Guard) withCaller(r *http.Request, name string) (*http.Request, *Problem) {
-	caller, as, whom := cmp.Or(name, anonymous), r.Header.Get(HeaderAs), r.Header.Get(HeaderFor)
+	caller := cmp.Or(name, anonymous)
+	as, whom := r.Header.Get(HeaderAs), r.Header.Get(HeaderFor)
 	if name == "" && g.Tokens == nil {
 		owner, refusal := localOwner(r)
 		if refusal != nil {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A Ref names a token, so that work can outlast its request and still end with that token. It is no secret, and gives no
-// rights.
+// A Ref names a token, so that work can outlast its request and still end with that token. It gives no rights over HTTP,
+// but shows the servers that a machine has got a job of that token.
 type Ref struct {
 	Prefix     [8]byte // Of the token's hash.
 	NeedsLabel bool
@@ -58,6 +58,14 @@ func (t *TokenSet) StandingOf(r Ref) Standing {
 		return Unsure
 	}
 	return Missing
+}
+
+// IsOf reports whether r names a valid token of owner.
+func (t *TokenSet) IsOf(r Ref, owner string) bool {
+	table, _ := t.read() // The valid lines of a damaged file count.
+	return table.standingOf(r) == Valid && slices.ContainsFunc(table.index().withHint(r.Prefix[:hintSize]), func(hash digest) bool {
+		return [8]byte(hash[:]) == r.Prefix && slices.Contains(table.names[hash], owner)
+	})
 }
 
 // standingOf returns Valid, Expired or Missing. Only the lines that let the token start work count.

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/journal"
@@ -24,6 +25,9 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 	s.Spec.Receive(work.ReceivedFormat(ctx))
 	// Refuse commands and gateways of a release that is too old.
 	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
+		return journal.Run{}, err
+	}
+	if err := grant.CheckCaller(ctx, m.node); err != nil {
 		return journal.Run{}, err
 	}
 	// A direct start has no assignment from the queue, hence nil.

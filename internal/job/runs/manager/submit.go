@@ -54,7 +54,8 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	if m.actors.isGoEndpoint(ctx, s.Actor, s.Spec.Wanted()) {
 		next.GoActor = s.Actor.UUID
 	}
-	added, err := runs.Starter{Node: m.node}.Add(ctx, &next)
+	proof := queue.Proof{Job: s.Spec.Ancestors.With(s.Spec.Parent), Origin: work.OriginOf(ctx), Asker: caller(ctx).Node.UUID}
+	added, err := runs.Starter{Node: m.node}.Add(queue.WithProof(ctx, proof), &next)
 	switch {
 	// The outcome is uncertain, or another request holds the idempotency key. A lost link makes the client ask the
 	// queue again, and so learn the details.
