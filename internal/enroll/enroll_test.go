@@ -294,7 +294,7 @@ func TestMember_hasOnlyTheNodeKey(t *testing.T) {
 			t.Errorf("others can read %s, or it has the token", entry.Name())
 		}
 	}
-	if m := must(OpenMember(dir)); !slices.Equal(names, []string{caFile, clusterFile, keys.Node}) || !m.HasUsed(token) || m.URLs() != "tls://127.0.0.1:4222" {
+	if m := must(OpenMember(dir)); !slices.Equal(names, []string{".gitignore", caFile, clusterFile, keys.Node}) || !m.HasUsed(token) || m.URLs() != "tls://127.0.0.1:4222" {
 		t.Errorf("it has %v, and remembers %+v", names, m)
 	}
 	if _, err := Open(dir); err == nil || errors.Is(err, ErrNoState) {

@@ -24,11 +24,8 @@ func AddOtherUsers(flags *pflag.FlagSet) {
 
 // IsOwnUserOnly reports whether a process without keys refuses the other users of this machine. It tells w if the process
 // should, but cannot.
-func IsOwnUserOnly(flags *pflag.FlagSet, w io.Writer) (bool, error) {
-	allowsOthers, err := flags.GetBool(OtherUsersFlag)
-	if err != nil {
-		return false, err
-	}
+func IsOwnUserOnly(flags *pflag.FlagSet, w io.Writer) (_ bool, err error) {
+	allowsOthers, _ := flags.GetBool(OtherUsersFlag) // The demo has no such flag.
 	if text := usertext.Env(otherUsersVar); text != "" && !flags.Changed(OtherUsersFlag) {
 		if allowsOthers, err = strconv.ParseBool(text); err != nil {
 			return false, Errorf(Usage, "set it to true or false", "$%s is %q", otherUsersVar, text)
