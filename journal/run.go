@@ -20,7 +20,7 @@ type Run struct {
 	State     string           `json:"state" cbor:"7,keyasint" enum:"queued,running,ok,error,canceled,deadline,lost,unknown" doc:"queued: it waits for a worker. unknown: its node does not answer, so the run may go on. lost: it is over, because its node has died."`
 	Ended     time.Time        `json:"ended,omitzero" cbor:"8,keyasint,omitzero"`
 	Canceller identity.ActorID `json:"canceller,omitzero" cbor:"9,keyasint,omitzero" doc:"Who asked first for its cancel."`
-	Reason    string           `json:"reason,omitempty" cbor:"10,keyasint,omitempty" doc:"Why it was canceled, or what went wrong."`
+	Reason    string           `json:"reason,omitempty" cbor:"10,keyasint,omitempty" doc:"Why it was canceled, or what went wrong. Only its owner and admins get an error. The reason of a cancel is also for who asked."`
 	Kept      bool             `json:"kept" cbor:"11,keyasint,omitempty" doc:"Whether its node still has its output."`
 	Attached  int              `json:"attached" cbor:"12,keyasint,omitempty" doc:"How many clients read its output now."`
 

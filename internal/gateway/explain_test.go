@@ -54,7 +54,7 @@ func TestExplain_namesEachCancelOfABatch(t *testing.T) {
 	w.expect(200, "", "DELETE /v1/runs/"+batch+"?reason=typo", "", as("alice"))
 	second := w.detach("repeat", "0", as("alice"), "X-Tandem-Batch: "+batch)
 	w.expect(200, "", "DELETE /v1/batches/"+batch+"?reason=disk", "", as("admin"))
-	for _, who := range []string{"alice", "observe"} {
+	for _, who := range []string{"alice", "admin"} {
 		a, earlier := w.explained(first, who)
 		b, later := w.explained(second, who)
 		w.lacks(earlier, "disk", "admin")
@@ -67,6 +67,11 @@ func TestExplain_namesEachCancelOfABatch(t *testing.T) {
 		if x.Wave != b.Wave || !strings.Contains(text, "1 run canceled by alice@near: typo\n") || !strings.Contains(text, "1 run canceled by admin@near: disk\n") {
 			t.Errorf("%s gets\n%s", who, text)
 		}
+	}
+	x, body := w.explained(batch, "observe")
+	w.lacks(body, "typo", "disk")
+	if len(x.Cancels) != 2 {
+		t.Errorf("an observer gets %s", body)
 	}
 }
 
@@ -179,9 +184,9 @@ func TestExplain_hasTheAttemptsOfARun(t *testing.T) {
 	w := newRegistered(t, Config{Tokens: people(t)})
 	run := w.detach("double", "-1", as("alice"), "X-Tandem-Retries: 1", "X-Tandem-Retry-Delay: 1ms")
 	w.expect(200, `"state":"error"`, "GET "+run+"?wait=20s", "", as("alice"))
-	for _, who := range []string{"alice", "observe"} {
+	for _, who := range []string{"alice", "admin", "observe"} {
 		x, body := w.detailed(strings.TrimPrefix(run, pathRuns+"/"), who, func(x *api.Explained) bool { return x.Attempts != nil })
-		if len(x.Attempts) != 1 || !strings.Contains(x.Attempts[0].Reason, "negative") {
+		if len(x.Attempts) != 1 || strings.Contains(x.Attempts[0].Reason, "negative") == (who == "observe") {
 			t.Errorf("%s gets %s", who, body)
 		}
 	}

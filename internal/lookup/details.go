@@ -21,7 +21,7 @@ type Details struct {
 	DescendantCancels     []journal.Cancel `json:"descendant_cancels,omitempty" doc:"The cancels that stopped runs which descend from the run or job."`
 	MoreDescendantCancels bool             `json:"more_descendant_cancels,omitempty" doc:"Whether descendant_cancels may lack cancels or runs."`
 
-	owner string // If not empty, only the records of this owner were read.
+	owner string // That of the explained work.
 }
 
 // OwnerOfParts implements [viewer.Excerpt].

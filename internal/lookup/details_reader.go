@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -32,7 +33,7 @@ func (r *DetailReader) Read(ctx context.Context, x *journal.Explanation) (_ Deta
 	ctx, stop := context.WithTimeout(ctx, detailsTimeout)
 	defer stop()
 	d := Records{Run: r.run, Call: r.call, List: r.list, Retry: r.Retry}.Details(ctx, x)
-	d.owner = r.Rights.Sees
+	d.owner = cmp.Or(r.Rights.Sees, viewer.SubjectOf(x).Name)
 	return d, r.incomplete
 }
 

@@ -14,7 +14,7 @@ import (
 // Names decide that, because tokens prove them. Clients choose many ids, so those prove nothing.
 func ExplanationFor(owner string, x *journal.Explanation) *journal.Explanation {
 	isOwn := func(a identity.ActorID) bool { return owner != "" && journal.IsOwnedBy(a.Name, owner) }
-	if !isOwn(subjectOf(x)) {
+	if !isOwn(SubjectOf(x)) {
 		return nil
 	}
 	seen := *x
@@ -36,8 +36,8 @@ func hidePath(x *journal.Explanation) {
 	x.Contexts = 0
 }
 
-// subjectOf returns whose work or cancel x explains.
-func subjectOf(x *journal.Explanation) identity.ActorID {
+// SubjectOf returns whose work or cancel x explains.
+func SubjectOf(x *journal.Explanation) identity.ActorID {
 	switch x.Of {
 	case "actor": // A request that was canceled by its id counts as one.
 		return x.Actor

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
@@ -15,19 +17,19 @@ import (
 
 // shown lists the fields of records, and of their parts, that clients may see of another owner's work.
 // docs/security.md states the same rule for users.
-var shown = map[reflect.Type]struct{ status, messages string }{
+var shown = map[reflect.Type]struct{ status, reasons string }{
 	reflect.TypeFor[journal.Run](): {
 		status: `ID Call Actor Endpoint By Node State Exit Canceller Drained LostByTime Kept Attached Progress Waits
 			Since Begun Ended SettlesAt NotBefore Expires Attempt Retries Attempts
 			Label Group Unique Priority Batch Repeats Parent After Schedule Tick Format`,
-		messages: "Reason",
+		reasons: "Reason",
 	},
 	reflect.TypeFor[listing.ActiveJob](): {
-		status:   "ID Kind State Actor Endpoint Node By Since Label Batch Priority Group Attempt Retries NotBefore Parent After Progress Waits",
-		messages: "Reason",
+		status:  "ID Kind State Actor Endpoint Node By Since Label Batch Priority Group Attempt Retries NotBefore Parent After Progress Waits",
+		reasons: "Reason",
 	},
-	reflect.TypeFor[journal.Attempt]():  {status: "Number Node Begun Ended State Exit Drained", messages: "Reason"},
-	reflect.TypeFor[journal.Progress](): {status: "Done Total", messages: "Text"},
+	reflect.TypeFor[journal.Attempt]():  {status: "Number Node Begun Ended State Exit Drained", reasons: "Reason"},
+	reflect.TypeFor[journal.Progress](): {status: "Done Total"},
 	reflect.TypeFor[journal.Wait]():     {status: "Cause Text Pool Run Batch Until"}, // The dispatcher makes Text from names.
 
 	reflect.TypeFor[batches.Batch](): {
@@ -45,21 +47,23 @@ var shown = map[reflect.Type]struct{ status, messages string }{
 	reflect.TypeFor[queue.Timing]():      {status: "Cron Timezone Overlap"},
 
 	reflect.TypeFor[journal.Event](): {
-		status:   "Seq Time Kind Node Actor Endpoint Context Opener Peer Canceller Wave Hop Origin Outcome TookMS Count Trace",
-		messages: "Reason Cause OriginReason",
+		status:  "Seq Time Kind Node Actor Endpoint Context Opener Peer Canceller Wave Hop Origin Outcome TookMS Count Trace",
+		reasons: "Reason Cause OriginReason",
 	},
 
 	reflect.TypeFor[journal.Explanation](): {
 		status: `ID Of Job Actor Endpoint Opener Outcome Time Waits Canceller Origin Wave Trace TraceURL
 			Path Contexts Actors Others Cancels MoreCancels`,
-		messages: "Reason Cause",
+		reasons: "Reason Cause",
 	},
 	reflect.TypeFor[journal.Step](): {
-		status: `Depth Actor By Context Endpoint Opener Tasks For ByRun Told AfterMS Answer AnswerMS Absorbed Outcome EndedMS
+		status: `Depth Actor By Context Endpoint Opener Tasks For ByRun Foreign Told AfterMS Answer AnswerMS Absorbed Outcome EndedMS
 			GivenUpMS Ignored Process`,
 	},
 	reflect.TypeFor[journal.Rung]():   {status: "What MS Left"},
-	reflect.TypeFor[journal.Cancel](): {status: "Canceller Time Runs Run", messages: "Reason"},
+	reflect.TypeFor[journal.Cancel](): {status: "Canceller Time Runs Run", reasons: "Reason"},
+
+	reflect.TypeFor[lease.EndedTerm](): {status: "Holder Fence At"}, // Why may be the error of the actor.
 }
 
 // levelOf returns the level of a field of the struct t. A struct that is not listed only carries records, like a page
@@ -69,8 +73,8 @@ func levelOf(t reflect.Type, name string) level {
 	if !isListed || slices.Contains(strings.Fields(lists.status), name) {
 		return status
 	}
-	if slices.Contains(strings.Fields(lists.messages), name) {
-		return messages
+	if slices.Contains(strings.Fields(lists.reasons), name) {
+		return reasons
 	}
 	return content
 }
@@ -82,7 +86,7 @@ type Excerpt interface {
 }
 
 // ownerOf returns the name under which the work of a record was started. ok is false for a part of a record, which
-// belongs to the owner of the whole, and for an event.
+// belongs to the owner of the whole.
 func ownerOf(record any) (name string, ok bool) {
 	switch r := record.(type) {
 	case *journal.Run:
@@ -94,19 +98,11 @@ func ownerOf(record any) (name string, ok bool) {
 	case *queue.ScheduleState:
 		return r.Owner, true
 	case *journal.Explanation:
-		return subjectOf(r).Name, true
+		return SubjectOf(r).Name, true
+	case *journal.Event:
+		return cancels.StarterOf(r).Name, true
 	case Excerpt:
 		return r.OwnerOfParts(), true
 	}
 	return "", false
-}
-
-// wrote reports whether a field of record has the words of v itself. The answer to a cancel repeats its reason, also to
-// a client that sees no other messages.
-func (v Viewer) wrote(record any, name string) bool {
-	run, isRun := record.(*journal.Run)
-	if !isRun || name != "Reason" {
-		return false
-	}
-	return run.State == journal.RunCanceled && v.is(run.Canceller.Name)
 }

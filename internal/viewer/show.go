@@ -64,7 +64,11 @@ func (v Viewer) redactFields(value reflect.Value, fields []field, allowed level)
 		allowed = v.levelFor(owner)
 	}
 	for _, f := range fields {
-		if f.level <= allowed || v.wrote(record, f.name) {
+		isShown := f.level <= allowed
+		if f.level == reasons {
+			isShown = v.ReadsAll() || v.readsReason(record, f.name, allowed == content)
+		}
+		if isShown {
 			v.redact(value.Field(f.index), allowed)
 		} else {
 			value.Field(f.index).SetZero()

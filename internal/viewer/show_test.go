@@ -36,7 +36,6 @@ func TestShow_findsRecordsAtAnyDepthAndLeavesTheOriginal(t *testing.T) {
 		{Viewer{name: "ann"}, "LABEL"},
 		{Viewer{name: "an", readsOwn: true}, "LABEL"},
 		{Viewer{name: "x", readsOwn: true}, "LABEL"},
-		{Observer(), "LABEL ERROR STEP EARLIER"},
 		{Viewer{name: "ann", readsOwn: true}, all},
 		{Viewer{others: content}, all},
 	} {
@@ -67,7 +66,7 @@ func TestShow_hidesEveryFieldThatIsNotListed(t *testing.T) {
 	t.Parallel()
 	var hidden []string
 	for record, lists := range shown {
-		for name := range strings.FieldsSeq(lists.status + " " + lists.messages) {
+		for name := range strings.FieldsSeq(lists.status + " " + lists.reasons) {
 			if _, ok := record.FieldByName(name); !ok {
 				t.Errorf("%v has no field %s", record, name)
 			}
@@ -82,7 +81,7 @@ func TestShow_hidesEveryFieldThatIsNotListed(t *testing.T) {
 		}
 	}
 	slices.Sort(hidden)
-	if want := []string{"ActiveJob.Summary", "Run.Summary"}; !slices.Equal(hidden, want) {
+	if want := []string{"ActiveJob.Summary", "EndedTerm.Why", "Progress.Text", "Run.Summary"}; !slices.Equal(hidden, want) {
 		t.Errorf("only owners and admins see %q, want %q; list a new field in fields.go if others may see it, and otherwise here", hidden, want)
 	}
 }

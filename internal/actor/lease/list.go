@@ -25,7 +25,7 @@ type EndedTerm struct {
 	Holder identity.NodeID `json:"holder"`
 	Fence  uint64          `json:"fence"`
 	At     time.Time       `json:"at" doc:"When the name became free."`
-	Why    string          `json:"why"`
+	Why    string          `json:"why" doc:"Only for admins, because it may be the error of the actor."`
 }
 
 // Lines returns who holds the name, and why the last holder lost it. The text may contain control characters.
@@ -36,8 +36,9 @@ func (l Lease) Lines() []string {
 	if l.Fence != 0 {
 		lines[0] = fmt.Sprintf("%s holds the name %q since %s, with fencing number %d", l.Holder.Name, name, l.Since.UTC().Format(layout), l.Fence)
 	}
-	if l.Last.Why != "" {
-		lines = append(lines, fmt.Sprintf("%s lost it at %s: %s", l.Last.Holder.Name, l.Last.At.UTC().Format(layout), actorname.InText(l.Last.Why)))
+	if !l.Last.At.IsZero() {
+		why := cmp.Or(actorname.InText(l.Last.Why), "only admins see why")
+		lines = append(lines, fmt.Sprintf("%s lost it at %s: %s", l.Last.Holder.Name, l.Last.At.UTC().Format(layout), why))
 	}
 	return lines
 }

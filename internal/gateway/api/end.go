@@ -139,7 +139,7 @@ func ProblemOfJob(ctx context.Context, end *job.End) *web.Problem {
 	if end.MayHaveBegun && end.Code == job.CodeStopping {
 		p.Hint = "the work had begun, and was canceled; if it may run twice, try again at another node"
 	}
-	if end.IsParentCanceled && web.RequireOwner(ctx, end.ParentOwner, keys.Observe) != nil {
+	if end.IsParentCanceled && web.RequireOwner(ctx, end.ParentOwner, keys.Admin) != nil {
 		p = web.Problemf(http.StatusConflict, string(job.CodeCanceled), "canceled with the job that has sent the request")
 		p.Reason = "its parent was canceled or has failed"
 	}

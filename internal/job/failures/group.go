@@ -35,7 +35,7 @@ type grouping struct {
 
 // add counts f in its group.
 func (s *grouping) add(f *FailedRun, c Cause) {
-	k, message := keyOf(&f.Run, c)
+	k, message := s.reader.keyOf(&f.Run, c)
 	if s.byCause {
 		k.name, k.machine = Name{}, ""
 	}

@@ -45,7 +45,7 @@ func TestFailures_groupWhatPeopleCallTheSameError(t *testing.T) {
 
 func TestFailures_haveBoundsAndLoseNoCount(t *testing.T) {
 	t.Parallel()
-	f := grouping{byCause: true}
+	f := grouping{reader: asAdmin.Reader, byCause: true}
 	for i := range 2 * maxTracked {
 		f.add(&FailedRun{Run: journal.Run{State: journal.RunCanceled, Canceller: identity.ActorID{Name: fmt.Sprint(i)}}}, Cause{})
 		f.add(&FailedRun{Run: journal.Run{ID: identity.New(), State: journal.RunLost}}, Cause{})

@@ -30,6 +30,22 @@ type alias struct {
 // ordinal matches a number that generalize takes for a code, as in "error 3 of 7".
 var ordinal = lazy.Regexp(`(?i)\b(error:?) \d+ of <n>`)
 
+// hiddenMessage takes the place of an error that the reader may not see.
+const hiddenMessage = "only its owner and admins see why"
+
+// keyOf is the function keyOf for what r may see of run. Otherwise the ids and sizes of groups would tell errors apart.
+func (r Reader) keyOf(run *journal.Run, c Cause) (k key, message string) {
+	if r.reads(run.By) {
+		return keyOf(run, c)
+	}
+	seen := *run
+	seen.Reason = hiddenMessage
+	if run.State == journal.RunFailed && run.Exit != nil {
+		seen.Reason = fmt.Sprint("exit status ", *run.Exit)
+	}
+	return keyOf(&seen, Cause{})
+}
+
 // keyOf returns the key of an unsuccessful run, and its exact message. The cause in the key consists of the state, the
 // canceller or error type, and the message with numbers and paths masked.
 func keyOf(run *journal.Run, c Cause) (k key, message string) {

@@ -209,6 +209,7 @@ func TestMerge_anIDKeepsItsMeaningWhenMoreFailuresArrive(t *testing.T) {
 		{Query{Filter: Filter{Group: three.Groups[0].ID}}, 5},
 		{Query{Filter: Filter{Group: "bcc8c9f75075"}}, 1}, // Release 0.6.0 has this id for the failure of ann.
 	} {
+		tt.q.Reader = asAdmin.Reader
 		if shown, retried := report(t, s, tt.q).Total, len(s.openRuns(tt.q, identity.UUID{}, false).Open); shown != tt.want || retried != tt.want {
 			t.Errorf("%+v shows %d failures and retries %d, want %d", tt.q, shown, retried, tt.want)
 		}

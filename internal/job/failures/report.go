@@ -7,8 +7,8 @@
 // message.go masks the numbers and paths in a message. shape.go finds the words that may be names, and merge.go joins
 // the groups that differ only in names.
 //
-// A cause has parts that only the owner of the work and admins may read. For other readers these parts are never
-// loaded, so they affect neither the text, nor the id, nor the size of a group.
+// Only the owner of the work and admins may read its error. For other readers it affects neither the text, nor the id,
+// nor the size of a group.
 package failures
 
 import (
@@ -106,7 +106,7 @@ type Group struct {
 	Name
 	Machine   string      `json:"machine" doc:"The name of the node. It is empty if none had the work."`
 	State     string      `json:"state"`
-	Error     string      `json:"error" doc:"The cause. Names, numbers and paths are masked if they differ. Only the owner and admins get the type of an error, or the output of a program."`
+	Error     string      `json:"error" doc:"The cause. Names, numbers and paths are masked if they differ. Only the owner and admins get more than an exit status."`
 	Count     int         `json:"count" doc:"The sum of open, attempts and retried."`
 	Open      int         `json:"open" doc:"Failed calls, and runs that no other run repeats."`
 	Calls     int         `json:"calls" doc:"Failed calls. Only their callers can repeat them."`

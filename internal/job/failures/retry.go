@@ -110,7 +110,7 @@ func (s *Source) openRuns(q Query, before identity.UUID, skipsDrained bool) (a a
 		return f.isAttempt || f.isCanceled() || !matches(q.Machine, f.Actor.Node.Name)
 	})
 	x.withCauses(failed, func(f *FailedRun, c Cause) {
-		if k, _ := keyOf(&f.Run, c); !k.isIn(q.Group) {
+		if k, _ := q.Reader.keyOf(&f.Run, c); !k.isIn(q.Group) {
 			return
 		}
 		if f.isRetried() {

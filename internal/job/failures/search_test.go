@@ -217,12 +217,23 @@ func TestReport_countsEachKindOfFailureAndARetryTakesOnlyOpenRuns(t *testing.T) 
 	}
 }
 
+func TestReport_tellsNoErrorsApartForOthers(t *testing.T) {
+	t.Parallel()
+	var m memory
+	m.add(1, "a", "wrong password")
+	m.add(1, "a", "disk is full")
+	r := report(t, NewSource(&m, nil), Query{Reader: Reader{Owner: "mallory"}})
+	if len(r.Groups) != 1 || r.Groups[0].Error != hiddenMessage || r.Total != 2 {
+		t.Errorf("got %+v", r.Groups[0])
+	}
+}
+
 func TestReport_selectsByTheEndOfARun(t *testing.T) {
 	t.Parallel()
 	var m memory
 	m.add(1, "a", "late", func(r *journal.RunRecord) { r.Run.Ended = time.Now() })
 	m.add(2*pageSize, "a", "early")
-	if r := report(t, NewSource(&m, nil), Query{Since: begin.Add(time.Minute)}); r.Total != 1 || r.Groups[0].Error != "late" {
+	if r := report(t, NewSource(&m, nil), Query{Since: begin.Add(time.Minute), Reader: asAdmin.Reader}); r.Total != 1 || r.Groups[0].Error != "late" {
 		t.Errorf("got %+v", r)
 	}
 }

@@ -84,6 +84,16 @@ type ReplacedError struct {
 	Canceller, Reason string // Who canceled the other job, and why.
 	Answered          bool   // The other job answered its cancel, but left threads or processes running.
 	Damaged           bool   // The other job has ended, but its cancel has broken the worker. The other fields are not set.
+
+	owner string // That of the other job.
+}
+
+// toldTo returns e for a job of owner. The reason of a cancel may be an error, which is not for other owners.
+func (e *ReplacedError) toldTo(owner string) *ReplacedError {
+	if owner == e.owner {
+		return e
+	}
+	return &ReplacedError{Canceller: e.Canceller, Answered: e.Answered, Damaged: e.Damaged}
 }
 
 // Error says why the worker was replaced: another job's cancel broke it (Damaged), or that job did not end cleanly.
@@ -91,7 +101,11 @@ func (e *ReplacedError) Error() string {
 	if e.Damaged {
 		return "the worker was replaced, and this job ended with it, because the cancel of another job seems to have broken the worker"
 	}
-	return fmt.Sprintf("the worker was replaced, and this job ended with it, because another job %s after it was canceled by %s: %s", e.fault(), e.Canceller, e.Reason)
+	text := fmt.Sprintf("the worker was replaced, and this job ended with it, because another job %s after it was canceled by %s", e.fault(), e.Canceller)
+	if e.Reason == "" {
+		return text
+	}
+	return text + ": " + e.Reason
 }
 
 // fault says what the canceled job did wrong. If it answered its cancel, its leftovers were the problem.
@@ -177,7 +191,7 @@ func (p *Pool) outcome(j *job) error {
 		return j.guard.Err()
 	// The worker was stopped because of another job's cancel.
 	case j.endReason == scheduler.Collateral:
-		return w.replacedErr
+		return w.replacedErr.toldTo(j.owner)
 	// The bad frame of a shared worker may contain another job's output, so it is not quoted.
 	case w.cfg.Concurrency > 1 && errors.As(w.failure, new(*worker.BadFrame)):
 		return errors.New("worker died: it sent a bad frame; the node's log has the details")

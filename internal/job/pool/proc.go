@@ -187,7 +187,7 @@ func (w *proc) beginStop(cause scheduler.Cause, culprit *job) {
 		// The other jobs of the worker learn whose cancel ended them. Answered says that the culprit returned, but left
 		// a thread or process running. Its name stays out of that error, because other callers must not see details of
 		// the culprit's work.
-		w.replacedErr = &ReplacedError{Answered: culprit.answer != nil}
+		w.replacedErr = &ReplacedError{Answered: culprit.answer != nil, owner: culprit.owner}
 		w.leftRunning = culprit.leftRunning
 		w.replacedErr.Canceller, w.replacedErr.Reason = culprit.canceller()
 		if !culprit.cancelSentAt.IsZero() {

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
+	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -16,12 +18,7 @@ type cancelList struct {
 	Cancels []cancelRow `json:"cancels"`
 	More    bool        `json:"more,omitempty"`
 	Doubt   string      `json:"doubt,omitempty"`
-
-	owner string // If not empty, the list covers only the work of this owner.
 }
-
-// OwnerOfParts implements [viewer.Excerpt].
-func (l *cancelList) OwnerOfParts() string { return l.owner }
 
 // A cancelRow is one cancel.
 type cancelRow struct {
@@ -30,20 +27,33 @@ type cancelRow struct {
 	Effect cancels.Effect   `json:"effect"`
 	Target identity.ActorID `json:"target,omitzero"`
 	Others bool             `json:"others,omitempty"`
+
+	owner string // That of the user, if the cancel has stopped some of their work.
 }
+
+// OwnerOfParts implements [viewer.Excerpt].
+func (r *cancelRow) OwnerOfParts() string { return r.owner }
 
 // listCancels returns the stored cancels of the work that u may see.
 func (d *Dashboard) listCancels(r *http.Request, u user) (cancelList, error) {
 	return loadCached(r.Context(), d.listCache, cacheKeyOf(r, u, ""), func(context.Context) (cancelList, error) {
 		found, more, incomplete := d.cfg.History.Cancels(u.Sees, cancels.MaxListed)
-		list := cancelList{Cancels: []cancelRow{}, More: more, Doubt: uncertain.Reason(incomplete), owner: u.Sees}
+		list := cancelList{Cancels: []cancelRow{}, More: more, Doubt: uncertain.Reason(incomplete)}
+		me, own := web.Owner(r.Context()), found
+		if u.Sees == "" && !u.Viewer.ReadsAll() {
+			own, _, _ = d.cfg.History.Cancels(me, cancels.MaxListed) // The list has its doubt already.
+		}
 		for _, s := range found {
 			id := cmp.Or(s.Wave, s.Work)
 			if u.Sees != "" { // An owner may ask about their work, but not about the cancel of somebody else.
 				id = s.Work
 			}
 			cancel := journal.Cancel{Canceller: s.Canceller, Reason: s.Reason, Time: s.Time, Runs: s.OnNodes + s.Waiting}
-			list.Cancels = append(list.Cancels, cancelRow{cancel, id, s.Effect, s.Target, s.Others})
+			row := cancelRow{Cancel: cancel, ID: id, Effect: s.Effect, Target: s.Target, Others: s.Others}
+			if slices.ContainsFunc(own, func(o cancels.Summary) bool { return o.Canceller.Name == s.Canceller.Name && o.Reason == s.Reason }) {
+				row.owner = me
+			}
+			list.Cancels = append(list.Cancels, row)
 		}
 		return list, nil
 	})

@@ -68,7 +68,7 @@ func (d *Dashboard) showRun(r *http.Request, u user) (runDetails, error) {
 		return details, err
 	})
 	if err == nil && !u.Viewer.Reads(details.Run.By) {
-		details.Unreadable = "only its owner and admins may read its arguments, its result and its log"
+		details.Unreadable = "only its owner and admins may read its arguments, its result, its error and its log"
 		// An empty owner means that the request has no token.
 		if refusal := web.Require(r.Context(), keys.Admin); refusal != nil && web.Owner(r.Context()) == "" {
 			details.Unreadable = refusal.Detail

@@ -20,8 +20,8 @@ type happened struct {
 	Changes []discovery.Event `json:"changes,omitempty"`
 }
 
-// selectEvents returns the message with the newest events of lost links and ended processes, without the fields that
-// need more than the permission "observe".
+// selectEvents returns the message with the newest events of lost links and ended processes, with only their
+// status, because all users share the message.
 func selectEvents(entries []journal.Entry[journal.Event]) (msg happened) {
 	for i := range slices.Backward(entries) {
 		if e := &entries[i].Value; (e.Kind == journal.LinkLost || e.Kind == journal.ProcessStep) && len(msg.Events) < maxLosses {
@@ -29,7 +29,7 @@ func selectEvents(entries []journal.Entry[journal.Event]) (msg happened) {
 		}
 	}
 	slices.Reverse(msg.Events)
-	return viewer.Show(viewer.Observer(), msg)
+	return viewer.Show(viewer.Viewer{}, msg)
 }
 
 // nodeChanges returns the last maxChanges registry events that are about nodes. These are all events without an actor,

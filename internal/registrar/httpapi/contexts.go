@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -136,7 +137,7 @@ type contextsInput struct {
 // listContexts returns the oldest running contexts and the pools, optionally only those of one node or actor. A context
 // is one call of an actor's endpoint. Nodes that did not answer are listed as silent, so the client knows that work may
 // be missing.
-func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Contexts], error) {
+func (s *Server) listContexts(ctx context.Context, in *contextsInput) (*headed[Contexts], error) {
 	v := s.currentView()
 	// Staleness is the time since a listed node was last heard from. This list comes from the nodes themselves, and
 	// reports none.
@@ -165,7 +166,7 @@ func (s *Server) listContexts(_ context.Context, in *contextsInput) (*headed[Con
 		for i := range n.Contexts {
 			if e := &n.Contexts[i]; f.Selects(e) {
 				// Both are zero unless the context is being canceled.
-				canceller, reason := e.Asked()
+				canceller, reason := viewer.Show(viewer.Of(ctx), e).Asked()
 				list.Contexts = append(list.Contexts, Running{
 					Context: e.Context, Actor: e.Actor, Endpoint: e.Endpoint, Opener: e.Peer, Since: e.Time,
 					Canceller: canceller, Reason: reason, Trace: e.Trace,

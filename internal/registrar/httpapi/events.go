@@ -93,10 +93,10 @@ func (s *Server) eventsOperation(api huma.API) huma.Operation {
 
 // events returns the selected events of nodes as a JSON list, or as a stream if the client accepts one. In a stream,
 // control messages such as heartbeats take the form of events, so that clients decode only one type.
-func (s *Server) events(_ context.Context, in *eventsInput) (*huma.StreamResponse, error) {
+func (s *Server) events(ctx context.Context, in *eventsInput) (*huma.StreamResponse, error) {
 	if web.StreamOf(in.Accept) == "" {
 		v := s.currentView()
-		list := s.happenings(v, in)
+		list := s.happenings(v, in, viewer.Of(ctx))
 		return &huma.StreamResponse{Body: func(hctx huma.Context) {
 			r, w := humago.Unwrap(hctx)
 			v.setHeaders(w.Header(), list.Head)
@@ -121,7 +121,7 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 	send := func(events []journal.Entry[journal.Event]) error {
 		for i := range events {
 			// Add the index at which a client can resume after this event.
-			h := s.happening(&events[i])
+			h := s.happening(&events[i], viewer.Of(ctx))
 			if err := out.Send(string(h.Kind), h.Index, h); err != nil {
 				return err
 			}
@@ -149,8 +149,8 @@ func (s *Server) sendEvents(ctx context.Context, in *eventsInput, out *stream) e
 	return source.send(ctx, s, out, cmp.Or(string(in.From), in.LastID))
 }
 
-func (s *Server) happening(e *journal.Entry[journal.Event]) Happening {
-	return Happening{index{s.journalEpoch, e.N}.String(), viewer.Show(viewer.Observer(), e.Value)}
+func (s *Server) happening(e *journal.Entry[journal.Event], reader viewer.Viewer) Happening {
+	return Happening{index{s.journalEpoch, e.N}.String(), viewer.Show(reader, e.Value)}
 }
 
 // isControlKind reports whether kind is reserved for the stream's own messages. A node's event of that kind is
@@ -179,7 +179,7 @@ func (in *eventsInput) selected(events []journal.Entry[journal.Event], from, to 
 
 // happenings returns the selected events, with the index from which a client can continue. An index from another
 // registrar process is ignored, because each process numbers its events anew.
-func (s *Server) happenings(v view, in *eventsInput) Happenings {
+func (s *Server) happenings(v view, in *eventsInput, reader viewer.Viewer) Happenings {
 	all := s.cfg.Journal.Ring().All()
 	// Staleness is the time since the listed nodes were heard from. Answers about events leave it at zero.
 	head := v.headWithStaleness(0)
@@ -199,7 +199,7 @@ func (s *Server) happenings(v view, in *eventsInput) Happenings {
 	var selected []journal.Entry[journal.Event]
 	selected, list.More = in.selected(all, from, last)
 	for i := range selected {
-		list.Events = append(list.Events, s.happening(&selected[i]))
+		list.Events = append(list.Events, s.happening(&selected[i], reader))
 	}
 	return list
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -14,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -113,19 +115,26 @@ func (s *Server) streamed(accept string, send func(ctx context.Context, out *str
 func (s *Server) follow(ctx context.Context, q Query, from string, out *stream) error {
 	source := feedSource[discovery.Event]{
 		ring: s.feed.Ring, epoch: s.feed.epoch,
-		sendState:  func(at uint64) error { return s.sendSnapshot(q, at, out) },
-		sendEvents: func(events []journal.Entry[discovery.Event]) error { return s.sendChanges(events, q, out) },
+		sendState: func(at uint64) error { return s.sendSnapshot(q, at, out) },
+		sendEvents: func(events []journal.Entry[discovery.Event]) error {
+			return s.sendChanges(events, q, viewer.Of(ctx), out)
+		},
 	}
 	return source.send(ctx, s, out, from)
 }
 
 // sendChanges writes the registry's events that q selects, each with the index at which a client can resume after it.
 // The epoch in an index identifies this process, because each numbers its events anew.
-func (s *Server) sendChanges(events []journal.Entry[discovery.Event], q Query, out *stream) error {
+func (s *Server) sendChanges(events []journal.Entry[discovery.Event], q Query, reader viewer.Viewer, out *stream) error {
 	for _, entry := range events {
 		e := entry.Value
 		if !q.concerns(e.Node, e.Actor) {
 			continue
+		}
+		// An actor that fails is canceled with its error. The canceller has the form NAME@NODE.
+		asker, _, _ := strings.Cut(e.Canceller, "@")
+		if e.Canceller != "" && !reader.ReadsAll() && !reader.Is(asker) {
+			e.Reason = ""
 		}
 		err := out.send(Event{
 			Type: string(e.Type), Index: index{s.feed.epoch, e.Index}.String(), Time: e.Time,

@@ -29,10 +29,9 @@ type access struct{ owner, other string }
 
 // mayAppear is the table "What others see" of docs/security.md. No answer may have an input, a variable or a key.
 var mayAppear = map[string]access{
-	"label group unique":    {"call observe cancel", "observe cancel"},
-	"reason":                {"call observe cancel", "observe"}, // The owner has given it.
-	"error stderr progress": {"call observe", "observe"},
-	"argument schedule result log stack type": {"call", ""},
+	"label group unique": {"call observe cancel", "observe cancel"},
+	"reason":             {"call observe cancel", ""}, // The owner has given it.
+	"error stderr progress argument schedule result log stack type": {"call", ""},
 }
 
 // Who may use a route.

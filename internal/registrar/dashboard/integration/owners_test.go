@@ -145,11 +145,11 @@ func TestOwners_whoObserveSeeAllAndReadAndStopTheirOwn(t *testing.T) {
 	t.Parallel()
 	o, users := newOffice(t, map[string][]keys.Scope{"alice": {keys.Observe, keys.Call}})
 	alice, batch := users["alice"], identity.New()
-	failed := o.run("robert", identity.New(), batch, script{Say: "private", Times: 1, Fail: "public"})
+	failed := o.run("robert", identity.New(), batch, script{Say: "private", Times: 1, Fail: "private"})
 	open := o.run("robert", identity.New(), batch, script{Say: "private", Wait: true})
 	alice.expect("dashboard/me", "", 200, `"owner":"alice","login":true,"cluster":true,"machines":false,"actions":true,"may_stop":"own","may_repeat":"own"`)
 	for _, path := range []string{"dashboard/runs", "dashboard/runs/" + failed, "dashboard/batches/" + batch.String(), "v1/runs/" + failed} {
-		if got := alice.expect(path, "", 200, failed, "public"); strings.Contains(got, "private") || strings.Contains(got, "KeyError") {
+		if got := alice.expect(path, "", 200, failed, `"error"`); strings.Contains(got, "private") || strings.Contains(got, "KeyError") {
 			t.Errorf("%s has %s", path, got)
 		}
 	}

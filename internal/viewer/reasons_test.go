@@ -1,0 +1,63 @@
+package viewer
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/job/listing"
+	"github.com/tandem-actors/tandem/journal"
+)
+
+func TestShow_givesAReasonToThoseWhomItInvolves(t *testing.T) {
+	t.Parallel()
+	const why, all = "WHY", "ann bob eve"
+	actor := func(name string) identity.ActorID { return identity.ActorID{Name: name, UUID: identity.New()} }
+	ann, bob, pool := actor("ann/x"), actor("bob/y"), actor("pool")
+	id := identity.New()
+	hold, noPool := &journal.Wait{Cause: journal.WaitHold}, &journal.Wait{Cause: journal.WaitNoPool}
+	for name, tt := range map[string]struct {
+		record  any
+		readers string
+	}{
+		"an error":                {journal.Run{By: "ann", State: "error", Reason: why}, "ann"},
+		"an error after a cancel": {journal.Run{By: "ann", State: "lost", Canceller: bob, Reason: why}, "ann"},
+		"a cancel":                {journal.Run{By: "ann", State: "canceled", Canceller: bob, Reason: why}, "ann bob"},
+		"a drain":                 {journal.Run{By: "ann", State: "canceled", Drained: true, Reason: why}, all},
+		"a silent node":           {journal.Run{By: "ann", State: "unknown", Reason: why}, all},
+		"a hold":                  {journal.Run{By: "ann", State: "queued", Waits: hold, Reason: why}, all},
+		"rejected arguments":      {journal.Run{By: "ann", State: "queued", Waits: noPool, Reason: why}, "ann"},
+		"the same in a list":      {listing.ActiveJob{By: "ann", State: "queued", Reason: why}, "ann"},
+		"a wait":                  {journal.Run{By: "ann", State: "queued", Waits: &journal.Wait{Text: why}}, all},
+		"an earlier attempt":      {journal.Run{By: "ann", State: "running", Attempts: &[]journal.Attempt{{State: "error", Reason: why}}}, "ann"},
+		"the end of a term":       {lease.Lease{Last: lease.EndedTerm{Why: why}}, ""},
+
+		"the event of a failed run":  {journal.Event{Kind: journal.RunEnded, Actor: ann, Outcome: "error", Canceller: bob, Reason: why}, "ann"},
+		"the event of a failed call": {journal.Event{Kind: journal.ContextEnded, Context: id, Actor: pool, Peer: ann, Reason: why}, "ann"},
+		"the event of a cancel":      {journal.Event{Kind: journal.CancelReached, Context: id, Peer: ann, Canceller: bob, Hop: 1, Reason: why}, "ann bob"},
+		"that of a foreign parent":   {journal.Event{Kind: journal.CancelReached, Actor: ann, Canceller: pool, Hop: 1, Foreign: true, Reason: why}, ""},
+		"that of its next step":      {journal.Event{Kind: journal.CancelReached, Context: id, Peer: ann, Canceller: ann, Origin: bob, Hop: 2, OriginReason: why}, "bob"},
+		"that of a failed actor":     {journal.Event{Kind: journal.ActorCanceled, Actor: pool, Canceller: pool, Reason: why}, ""},
+		"that of a lost link":        {journal.Event{Kind: journal.LinkLost, Reason: why}, all},
+
+		"an explained error":     {journal.Explanation{Of: "run", Opener: ann, Outcome: "error", Reason: why}, "ann"},
+		"an explained cancel":    {journal.Explanation{Of: "run", Opener: ann, Outcome: "canceled", Canceller: bob, Reason: why}, "ann bob"},
+		"a cancel by its own id": {journal.Explanation{Of: "cancel", Origin: bob, Wave: id, Cause: why, Path: []journal.Step{{Actor: ann}}}, "ann bob"},
+		"a foreign parent":       {journal.Explanation{Of: "context", Opener: ann, Origin: bob, Wave: id, Cause: why, Path: []journal.Step{{Actor: ann, Foreign: true}}}, "bob"},
+	} {
+		var readers []string
+		for login := range strings.FieldsSeq(all) {
+			if text, _ := json.Marshal(Show(Viewer{name: login, readsOwn: true}, tt.record)); strings.Contains(string(text), why) {
+				readers = append(readers, login)
+			}
+		}
+		if got := strings.Join(readers, " "); got != tt.readers {
+			t.Errorf("%s: %q read the reason, want %q", name, got, tt.readers)
+		}
+		if text, _ := json.Marshal(Show(Viewer{others: content}, tt.record)); !strings.Contains(string(text), why) {
+			t.Errorf("%s: an admin gets %s", name, text)
+		}
+	}
+}
