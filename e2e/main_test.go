@@ -64,6 +64,9 @@ func TestMain(m *testing.M) {
 		serveReactor(actor)
 		return
 	}
+	if role := os.Getenv(failingVar); role != "" {
+		serveFailing(role)
+	}
 	if os.Getenv("TANDEM_WORKER") != "" { // A pool has started this binary.
 		if os.Getenv(appVar) != "" {
 			serveApp()
