@@ -31,7 +31,7 @@ func TestFailures_groupWhatPeopleCallTheSameError(t *testing.T) {
 		{"canceled", "alice|enough", "bob|enough", ""},
 		{"canceled", "alice|enough", "alice|too dear", ""},
 	} {
-		var f grouping
+		f := grouping{reader: asAdmin.Reader}
 		for _, text := range []string{tt.a, tt.b} {
 			kind, reason, _ := strings.Cut(text, "|")
 			run := journal.Run{State: tt.state, Reason: reason, Actor: identity.ActorID{Name: "w"}, Canceller: identity.ActorID{Name: kind}}

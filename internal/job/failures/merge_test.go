@@ -218,7 +218,7 @@ func TestMerge_anIDKeepsItsMeaningWhenMoreFailuresArrive(t *testing.T) {
 
 func TestMerge_countsMoreNamesThanItTracksGroups(t *testing.T) {
 	t.Parallel()
-	var f grouping
+	f := grouping{reader: asAdmin.Reader}
 	const n = maxTracked + 100
 	for i := range n {
 		name := strings.Map(func(digit rune) rune { return digit - '0' + 'q' }, fmt.Sprintf("%05d", i))
