@@ -205,7 +205,8 @@ func (s *privateSite) makeKeys() (flag string) {
 }
 
 func (s *privateSite) startRegistrar() {
-	keys, api, nats := s.makeKeys(), testkit.FreeAddr(s.T), testkit.FreeAddr(s.T)
+	keys := s.makeKeys()
+	api, nats := testkit.FreeAddr(s.T), testkit.FreeAddr(s.T)
 	s.spawn("registrar", regexp.QuoteMeta(api), nil, s.td("registrar", "start", keys, "--http", api, "--nats-listen", nats, "--gossip", anyPort, "--ring", anyPort)...)
 	url := s.spawn("node", `"msg":"http","url":"((\w+)://[^"]+)"`, nil, s.td("start", keys, "--join", "nats://"+nats, "--http", anyPort, s.pools())...)
 	s.registrar, s.gateway = url[2]+"://"+api, url[1]
@@ -250,7 +251,8 @@ var idMember = regexp.MustCompile(`"(?:id|wave)": ?"([\w-]{36})"`)
 // fail has alice's work fail in each way, and waits until she and the admin can read why. It returns the ids of the work.
 func (s *privateSite) fail() (ids []string) {
 	s.Helper()
-	why, argument, batch := []string{"cannot use " + password}, fmt.Sprintf("%q", password), identity.New().String()
+	why, argument := []string{"cannot use " + password}, fmt.Sprintf("%q", password)
+	batch := identity.New().String()
 	for _, function := range s.functions {
 		url := s.gateway + "/v1/actors/" + function
 		queue := func(headers ...string) string {

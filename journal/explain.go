@@ -56,8 +56,6 @@ type Step struct {
 	For   identity.ActorID `json:"for,omitzero" doc:"Who asked first, if by only passed the cancel on and no step above says so."`
 	ByRun bool             `json:"by_run,omitempty" doc:"With for: whether by is known to be a run. A run has its own id, and the name of its owner."`
 
-	Foreign bool `json:"foreign,omitempty" doc:"Whether it was told only because it had named the job of another owner as its parent."`
-
 	Told     bool    `json:"told" doc:"Whether it is known to have been told."`
 	AfterMS  float64 `json:"after_ms,omitempty" doc:"When it was told, since the cancel began, by the clocks of both nodes."`
 	Answer   string  `json:"answer,omitempty" doc:"How it took the request: acked, already_done, unreachable or timeout."`

@@ -138,7 +138,6 @@ func (g *cancelGraph) add(e *Event) {
 		}
 		r := g.edgeFor(by, e.Actor, e)
 		r.step.Opener = e.Opener
-		r.step.Foreign = r.step.Foreign || e.Foreign
 		r.markReached(e)
 		g.actors[e.Actor.UUID] = true
 	case ContextEnded:

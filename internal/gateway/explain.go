@@ -49,6 +49,13 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[api.
 	}
 	switch {
 	case err == nil:
+		if client.Owner == "" {
+			viewer.Of(ctx).KeepOwnReasons(x, func(owner string) (*journal.Explanation, error) {
+				own := client
+				own.Owner = owner
+				return own.Explain(ctx, in.ID)
+			})
+		}
 		details, incomplete := detailReader(ctx, client).Read(ctx, x)
 		return &output[api.Explained]{api.Explained{API: apiVersion, Explanation: *x, Details: details, Detailed: incomplete == nil}}, nil
 	case client.Owner != "" && errors.Is(err, cluster.ErrNotFound) && isOtherWork(ctx, n, in.ID, client.Owner):

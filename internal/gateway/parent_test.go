@@ -112,6 +112,19 @@ func TestParent(t *testing.T) {
 		_, body = w.do("GET", pathExplain+x.Wave.String(), "", as("bob"))
 		w.lacks(body, "carol", "private", "middle")
 	})
+	t.Run("nor is one who observes", func(t *testing.T) {
+		m := begin()
+		s := leaf(m, "dora")
+		cancel(m)
+		inherits(t, m)
+		if p := s.next().Problem; strings.Contains(p.Detail+p.Reason+p.Stack, "private") {
+			t.Errorf("dora gets %+v", p)
+		}
+		x, body := w.explained(s.id, "dora")
+		w.lacks(body, "private")
+		_, body = w.do("GET", pathExplain+x.Wave.String(), "", as("dora"))
+		w.lacks(body, "private")
+	})
 	t.Run("cleanup runs until its client leaves", func(t *testing.T) {
 		m := begin()
 		cancel(m)

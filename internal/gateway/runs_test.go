@@ -50,7 +50,7 @@ func newWithKeys(t *testing.T, dir string, cfg Config, options ...manager.Option
 // people returns tokens for alice and bob, who may call, and for people who have the name of their scope.
 func people(t *testing.T) *tokens.TokenSet {
 	t.Helper()
-	dir, text := t.TempDir(), "call alice~S\ncall bob~S\nobserve observe~S\ncancel cancel~S\nadmin admin~S\n"
+	dir, text := t.TempDir(), "call alice~S\ncall bob~S\ncall,observe dora~S\nobserve observe~S\ncancel cancel~S\nadmin admin~S\n"
 	if err := os.WriteFile(filepath.Join(dir, tokens.Tokens), []byte(strings.ReplaceAll(text, "S", secret)), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -58,8 +58,12 @@ type Explainer struct {
 // unknown, and the explanation omits what a cancel by somebody else has stopped elsewhere.
 func (e *Explainer) Explain(ctx context.Context, id string, rights Rights) (*journal.Explanation, error) {
 	x, err := e.ExplainAmong(ctx, id, rights.Sees)
-	if err != nil || rights.Sees == "" {
-		return x, err
+	if err != nil {
+		return nil, err
+	}
+	if rights.Sees == "" {
+		rights.Viewer.KeepOwnReasons(x, func(owner string) (*journal.Explanation, error) { return e.ExplainAmong(ctx, id, owner) })
+		return x, nil
 	}
 	if x = viewer.ExplanationFor(rights.Sees, x); x == nil {
 		return nil, &journal.UnknownError{ID: id, Oldest: e.oldestEvent()}

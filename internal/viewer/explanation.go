@@ -28,6 +28,20 @@ func ExplanationFor(owner string, x *journal.Explanation) *journal.Explanation {
 	return &seen
 }
 
+// KeepOwnReasons corrects x, which was made from the events of all owners, if it says that a cancel has ended the work
+// of v. That work may have named the job of another owner as its parent, which gives no right to the reasons of that
+// job. So x gets those that explain finds among the events of v alone.
+func (v Viewer) KeepOwnReasons(x *journal.Explanation, explain func(owner string) (*journal.Explanation, error)) {
+	isStoppedByOther := x.Wave != identity.UUID{} && !v.Is(x.Origin.Name)
+	if v.ReadsAll() || !isStoppedByOther || !v.Reads(SubjectOf(x).Name) {
+		return
+	}
+	x.Reason, x.Cause = "", ""
+	if own, err := explain(v.name); err == nil {
+		x.Reason, x.Cause = own.Reason, own.Cause
+	}
+}
+
 // hidePath removes from x what else its cancel has reached.
 func hidePath(x *journal.Explanation) {
 	x.Path = nil

@@ -57,7 +57,7 @@ var shown = map[reflect.Type]struct{ status, reasons string }{
 		reasons: "Reason Cause",
 	},
 	reflect.TypeFor[journal.Step](): {
-		status: `Depth Actor By Context Endpoint Opener Tasks For ByRun Foreign Told AfterMS Answer AnswerMS Absorbed Outcome EndedMS
+		status: `Depth Actor By Context Endpoint Opener Tasks For ByRun Told AfterMS Answer AnswerMS Absorbed Outcome EndedMS
 			GivenUpMS Ignored Process`,
 	},
 	reflect.TypeFor[journal.Rung]():   {status: "What MS Left"},

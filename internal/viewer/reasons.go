@@ -20,7 +20,10 @@ import (
 func (v Viewer) readsReason(record any, name string, isOwn bool) bool {
 	switch r := record.(type) {
 	case *journal.Run:
-		return isOwn || isStatus(r.State, r.Waits) || r.State == journal.RunCanceled && (r.Drained || v.Is(r.Canceller.Name))
+		if r.State == journal.RunCanceled {
+			return isOwn || r.Drained || v.Is(r.Canceller.Name)
+		}
+		return isOwn || isStatus(r.State, r.Waits)
 	case *listing.ActiveJob:
 		return isOwn || isStatus(r.State, r.Waits)
 	case *journal.Attempt:
@@ -73,12 +76,8 @@ func (v Viewer) readsExplanation(x *journal.Explanation, name string, isOwn bool
 		}
 	}
 	switch {
-	case isCancel && v.Is(asker.Name):
-		return true
-	case slices.ContainsFunc(x.Path, func(s journal.Step) bool { return s.Foreign && v.Is(s.Actor.Name) }):
-		return isOwn && name == "Reason" && x.Of == "run" // The record of a run has nothing of its foreign parent.
 	case isCancel:
-		return isOwn || v.readsOwn && slices.ContainsFunc(x.Path, func(s journal.Step) bool { return v.Is(s.Actor.Name) })
+		return isOwn || v.Is(asker.Name)
 	case name == "Cause": // Without a cancel, it says what has happened to a node.
 		return isOwn || x.Wave == identity.UUID{}
 	}

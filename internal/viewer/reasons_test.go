@@ -15,7 +15,8 @@ func TestShow_givesAReasonToThoseWhomItInvolves(t *testing.T) {
 	t.Parallel()
 	const why, all = "WHY", "ann bob eve"
 	actor := func(name string) identity.ActorID { return identity.ActorID{Name: name, UUID: identity.New()} }
-	ann, bob, pool := actor("ann/x"), actor("bob/y"), actor("pool")
+	ann, bob := actor("ann/x"), actor("bob/y")
+	pool := actor("pool")
 	id := identity.New()
 	hold, noPool := &journal.Wait{Cause: journal.WaitHold}, &journal.Wait{Cause: journal.WaitNoPool}
 	for name, tt := range map[string]struct {
@@ -44,8 +45,7 @@ func TestShow_givesAReasonToThoseWhomItInvolves(t *testing.T) {
 
 		"an explained error":     {journal.Explanation{Of: "run", Opener: ann, Outcome: "error", Reason: why}, "ann"},
 		"an explained cancel":    {journal.Explanation{Of: "run", Opener: ann, Outcome: "canceled", Canceller: bob, Reason: why}, "ann bob"},
-		"a cancel by its own id": {journal.Explanation{Of: "cancel", Origin: bob, Wave: id, Cause: why, Path: []journal.Step{{Actor: ann}}}, "ann bob"},
-		"a foreign parent":       {journal.Explanation{Of: "context", Opener: ann, Origin: bob, Wave: id, Cause: why, Path: []journal.Step{{Actor: ann, Foreign: true}}}, "bob"},
+		"a cancel by its own id": {journal.Explanation{Of: "cancel", Origin: bob, Wave: id, Cause: why}, "bob"},
 	} {
 		var readers []string
 		for login := range strings.FieldsSeq(all) {
@@ -58,6 +58,21 @@ func TestShow_givesAReasonToThoseWhomItInvolves(t *testing.T) {
 		}
 		if text, _ := json.Marshal(Show(Viewer{others: content}, tt.record)); !strings.Contains(string(text), why) {
 			t.Errorf("%s: an admin gets %s", name, text)
+		}
+	}
+}
+
+func TestKeepOwnReasons_takesThemFromTheWorkOfTheViewerAlone(t *testing.T) {
+	t.Parallel()
+	const parent = "its parent was canceled"
+	own := func(owner string) (*journal.Explanation, error) {
+		return &journal.Explanation{Reason: parent, Cause: parent + " for " + owner}, nil
+	}
+	for v, want := range map[Viewer]string{{name: "ann", readsOwn: true}: parent + " for ann", {others: content}: "WHY"} {
+		x := &journal.Explanation{Of: "context", Opener: identity.ActorID{Name: "ann"}, Wave: identity.New(), Reason: "WHY", Cause: "WHY"}
+		v.KeepOwnReasons(x, own)
+		if x.Cause != want || !strings.HasPrefix(want, x.Reason) {
+			t.Errorf("%+v gets %q and %q, want %q", v, x.Reason, x.Cause, want)
 		}
 	}
 }

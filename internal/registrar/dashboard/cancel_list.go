@@ -44,12 +44,11 @@ func (d *Dashboard) listCancels(r *http.Request, u user) (cancelList, error) {
 			own, _, _ = d.cfg.History.Cancels(me, cancels.MaxListed) // The list has its doubt already.
 		}
 		for _, s := range found {
-			id := cmp.Or(s.Wave, s.Work)
-			if u.Sees != "" { // An owner may ask about their work, but not about the cancel of somebody else.
-				id = s.Work
-			}
 			cancel := journal.Cancel{Canceller: s.Canceller, Reason: s.Reason, Time: s.Time, Runs: s.OnNodes + s.Waiting}
-			row := cancelRow{Cancel: cancel, ID: id, Effect: s.Effect, Target: s.Target, Others: s.Others}
+			row := cancelRow{Cancel: cancel, ID: cmp.Or(s.Wave, s.Work), Effect: s.Effect, Target: s.Target, Others: s.Others}
+			if u.Sees != "" { // An owner may ask about their work, but not about the cancel of somebody else.
+				row.ID = s.Work
+			}
 			if slices.ContainsFunc(own, func(o cancels.Summary) bool { return o.Canceller.Name == s.Canceller.Name && o.Reason == s.Reason }) {
 				row.owner = me
 			}

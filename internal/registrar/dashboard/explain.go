@@ -52,8 +52,8 @@ func (d *Dashboard) explainCall(id string, u user) (_ *journal.Explanation, ok b
 // explainRun explains who canceled run. If no events explain it, the run's own record does. A user who sees only one
 // owner's work gets only the steps that involve run, because the same cancel may have reached other owners.
 func (d *Dashboard) explainRun(ctx context.Context, run *journal.Run, u user) *journal.Explanation {
-	// The zero Rights reach all work. The result is narrowed for u below.
-	x, err := d.cfg.Explainer.Explain(ctx, run.ID.String(), lookup.Rights{})
+	// These Rights reach all work. The result is narrowed for u below.
+	x, err := d.cfg.Explainer.Explain(ctx, run.ID.String(), lookup.Rights{Viewer: u.Viewer})
 	switch {
 	case err != nil || x.Of != runs.KindRun:
 		return run.Explain()

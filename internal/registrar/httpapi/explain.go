@@ -51,6 +51,9 @@ func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explain
 	if err != nil {
 		return nil, lookup.RegistrarExplain.Problem(err)
 	}
+	if owner == "" {
+		viewer.Of(ctx).KeepOwnReasons(explanation, func(me string) (*journal.Explanation, error) { return s.explainer.ExplainAmong(ctx, in.ID, me) })
+	}
 	reader := lookup.DetailReader{
 		Rights:  lookup.Rights{Sees: owner, Viewer: viewer.Of(ctx)},
 		List:    func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return s.findRuns(q), nil },
