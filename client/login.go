@@ -123,7 +123,7 @@ func trustFor(login *logins.Cluster, hosts []string) (*tls.Config, error) {
 	if pin, hasPin := keys.PinIn(login.Token); hasPin {
 		return logins.TrustPinned(pin, hosts, nil), nil
 	}
-	files, err := keys.OpenTLS(usertext.Env(keysVar))
+	files, err := keys.OpenClientTLS(usertext.Env(keysVar))
 	if err != nil {
 		return nil, usererr.ExplainKeys(err)
 	}

@@ -52,7 +52,7 @@ services:
       - --actor=echo
       - --state-dir=/state
     volumes: ["keys:/keys", /state] # Each replica gets its own volume, in which it notes its runs.
-    # cap_add: [SETUID, SETGID, KILL] # For pools with a user. The jobs of other pools can read the keys.
+    # cap_add: [SETUID, SETGID, KILL] # For pools with a user.
     deploy: {replicas: 3}
     ports: ["127.0.0.1:8080-8082:8080"]
     stop_grace_period: 46s # --drain-grace, plus twice limits.cancel_grace or the longest ladder of a pool, plus 10 seconds.

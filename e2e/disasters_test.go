@@ -46,10 +46,6 @@ func TestDisaster_allServersAreLost(t *testing.T) {
 	next := old.newServerHome()
 	_, notes, _ := next.run(advised(t, old.awaitAdvice("restore", "ps"), "restore", "FILE", file, "DIR", next.state)...)
 	banner := next.serve(advised(t, notes, "server")...)
-	if _, err := os.Stat(filepath.Join(old.state, "hide-keys")); err == nil { // It needs root.
-		_, err = os.Stat(filepath.Join(next.state, "hide-keys"))
-		succeed(t, err)
-	}
 	old.expect(0, ``, advised(t, banner, "login")...)
 	machine.start(append(advised(t, banner, "join"), "--pool=later=true")...)
 	old.releasesByAdvice(run)

@@ -174,9 +174,8 @@ func TestRights_withoutAUser(t *testing.T) {
 	prefix := unprivileged(t, "+setuid,+setgid,+kill")
 	s := startKeyed(t, prefix, "pools: {shell: {command: [sh, -c], protocol: lines, tmp: true, inherit: [PATH]}}")
 	s.waitForPool()
-	s.prints(1, `jobs can read the keys of this node +shell: they can read keys/node`)
 	kill := func(pid int) {
-		job := start(t, s.env, "node", "exec", "shell", "--", "mkdir -p a/b; chmod 0 a; grep CapPrm /proc/self/status; exec sleep 600")
+		job := start(t, s.env, "node", "exec", "shell", "--", "mkdir -p a/b; chmod 0 a; grep -qs . "+s.dir+"/keys/node || grep CapPrm /proc/self/status; exec sleep 600")
 		job.prints(1, `CapPrm:\t0+$`)
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)

@@ -35,7 +35,7 @@ pools:
     fair: true # the owners of waiting jobs take turns
     inherit: [PATH] # the only variable of the node that jobs get
     tmp: true # each job runs in an empty directory, which is removed afterwards
-    # Without a user of their own, jobs can open every file of the node, including its keys. These two settings
+    # Without a user of their own, jobs can open every file of the node but its keys. These two settings
     # need Linux and root, or the unit in deploy/systemd. See "Rights of jobs" in docs/pools.md.
     # user: 60800-61099 # each job gets its own id from this range
     # limits: {memory: 64MiB, processes: 16}

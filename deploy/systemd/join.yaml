@@ -4,7 +4,7 @@ limits:
   # How long running jobs may go on when the node is stopped or restarted. Other nodes take new work meanwhile.
   drain_grace: 1h
 
-# Give every pool a user. Otherwise its jobs run as tandem, and can read the keys.
+# Without a user, the jobs of a pool run as tandem, and can signal the node and each other.
 # pools:
 #   resize:
 #     command: [/opt/resize/worker]

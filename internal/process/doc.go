@@ -69,10 +69,16 @@
 //
 // # Hidden files
 //
-// [Hide] keeps directories and files from all programs of this process, even if they run as root. The thread with which
-// a [Group] starts its shims gets a mount namespace in which these paths are covered, and passes on no capability that
-// would undo that. Shims and programs inherit both, so it costs nothing for each program. If the thread cannot get
-// that view, no program starts.
+// A [Hiding] keeps [Secrets] from programs, even if they run as root. Their shim first restricts itself, by the first of
+// these methods that passes a trial, and gives up the capabilities that would undo that:
+//
+//   - a mount namespace in which the secrets are covered, if this process has CAP_SYS_ADMIN;
+//   - the same within a user namespace, unless this process is root;
+//   - a ruleset of Landlock, which also closes the directories above the secrets.
+//
+// The kernel then keeps programs from the memory and the variables of this process, too. The secrets are looked up for each
+// program, and a shim with an outdated view gets no further one. If a method has passed its trial and then fails, the
+// program does not start.
 //
 // # Re-executing this program
 //

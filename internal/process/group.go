@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -108,7 +109,6 @@ type Group struct {
 	wg     sync.WaitGroup // the spawner, one watcher per tree, and those that end idle shims
 
 	paths pathCache
-	view  view // Only the spawner uses it.
 
 	mu     sync.Mutex // guards what follows
 	closed bool
@@ -120,13 +120,15 @@ type Group struct {
 // NewGroup returns an empty Group. The caller must close it.
 func NewGroup() *Group {
 	g := &Group{spawns: make(chan func()), done: make(chan struct{})}
-	g.wg.Go(func() { onOwnThread(g.spawn) }) // Ends when Close closes done.
+	g.wg.Go(g.spawn) // Ends when Close closes done.
 	return g
 }
 
 // spawn is the spawner goroutine. It starts all trees on one thread that lives until they are gone, because
 // Linux sends a process its parent-death signal when the thread that started it ends.
 func (g *Group) spawn() {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 	for {
 		select {
 		case f := <-g.spawns:
@@ -141,14 +143,8 @@ func (g *Group) spawn() {
 // exec.
 func (g *Group) onSpawner(ctx context.Context, f func() error) error {
 	result := make(chan error, 1)
-	inView := func() error {
-		if err := g.view.update(); err != nil {
-			return err
-		}
-		return f()
-	}
 	select {
-	case g.spawns <- func() { result <- inView() }:
+	case g.spawns <- func() { result <- f() }:
 		return <-result
 	case <-g.done:
 		return ErrClosed

@@ -1,122 +1,293 @@
 package process
 
 import (
+	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
+	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
-// hiding has what this process keeps from the programs of all its groups.
-var hiding struct {
-	mu      sync.Mutex // Guards what follows.
-	plan    plan
-	failure error // See HideFailure.
+// trials has, for each method, whether this process can use it. That does not change while it runs.
+var trials = map[shim.Method]func() error{
+	shim.MountNamespace: sync.OnceValue(tryMountNamespace),
+	shim.UserNamespace:  sync.OnceValue(tryUserNamespace),
+	shim.Landlock:       sync.OnceValue(func() error { return try(shim.Landlock, nil) }),
 }
 
-// A plan says how the view of programs differs from that of this process. The zero plan changes nothing.
-type plan struct {
-	version        int      // It grows with each change, and with each mount that existing views miss.
-	paths          []string // Absolute, and without symbolic links.
-	withholdsAdmin bool
-	origin         *origin // It is nil if mounts reach the views by themselves.
-}
+// methodNames are for errors.
+var methodNames = map[shim.Method]string{shim.MountNamespace: "mount namespace", shim.UserNamespace: "user namespace", shim.Landlock: "Landlock"}
 
-// currentPlan returns the plan for a program that starts now.
-func currentPlan() plan {
-	hiding.mu.Lock()
-	defer hiding.mu.Unlock()
-	if hiding.plan.origin.hasChanged() {
-		hiding.plan.version++
+func tryMountNamespace() error {
+	var sets [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+	if err != nil || sets[0].Effective&(1<<unix.CAP_SYS_ADMIN) == 0 {
+		return errors.New("this process lacks CAP_SYS_ADMIN")
 	}
-	return hiding.plan
+	return tryCover(shim.MountNamespace)
 }
 
-// viewVersion returns a number that changes when the shims that run have an outdated view.
-func viewVersion() int { return currentPlan().version }
-
-// MayHide reports whether this process is root, or has the capability that [Hide] needs.
-func MayHide() bool { return os.Geteuid() == 0 || hasCapability(unix.CAP_SYS_ADMIN) }
-
-// WithholdAdmin keeps programs from inheriting CAP_SYS_ADMIN, which a process that is not root gets for [Hide].
-func WithholdAdmin() {
-	hiding.mu.Lock()
-	defer hiding.mu.Unlock()
-	if os.Geteuid() != 0 && hasCapability(unix.CAP_SYS_ADMIN) {
-		hiding.plan.withholdsAdmin = true
-		hiding.plan.version++
+func tryUserNamespace() error {
+	if os.Geteuid() == 0 {
+		return errors.New("root would lose its rights there")
 	}
+	return tryCover(shim.UserNamespace)
 }
 
-// Hide makes dir look empty to all programs that this process starts from now on. If it cannot, nothing changes, and
-// the error says why. It also hides the files and directories in others, unless they are missing or programs need them.
-func Hide(dir string, others ...string) error {
-	hiding.mu.Lock()
-	defer hiding.mu.Unlock()
-	next, err := hiding.plan.with(dir, others)
-	if err == nil {
-		err = next.try()
+// tryCover covers a directory that every system has. Some allow a namespace, but no mount in it.
+func tryCover(m shim.Method) error {
+	const dir = "/dev"
+	var info unix.Stat_t
+	if err := unix.Stat(dir, &info); err != nil {
+		return &os.PathError{Op: "stat", Path: dir, Err: err}
 	}
-	hiding.failure = err
-	if err == nil {
-		hiding.plan = next
+	return try(m, []secret{{id: idOf(&info), path: dir, isDir: true}})
+}
+
+// try has a shim hide secrets and exit.
+func try(m shim.Method, secrets []secret) error {
+	f, err := findFeatures()
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithTimeout(context.Background(), shimTimeout)
+	defer stop()
+	cmd := exec.CommandContext(ctx, f.shim)
+	cmd.SysProcAttr = new(syscall.SysProcAttr)
+	cmd.Args = nil
+	given, err := (&view{method: m, secrets: secrets, hiding: new(Hiding)}).apply(cmd)
+	if err != nil {
+		return err
+	}
+	defer closeAll(given)
+	out, err := cmd.CombinedOutput()
+	if text := bytes.TrimSpace(out); err != nil && len(text) > 0 {
+		return errors.New(string(text))
 	}
 	return err
 }
 
-// HideFailure returns the error of the latest call of [Hide], or nil.
-func HideFailure() error {
-	hiding.mu.Lock()
-	defer hiding.mu.Unlock()
-	return hiding.failure
+// method returns the best way to hide secrets from the programs of u, which may be nil.
+func (h *Hiding) method(u *User) (shim.Method, error) {
+	methods := []shim.Method{shim.MountNamespace}
+	if !u.isOther() { // A user namespace has no other ids.
+		methods = append(methods, shim.UserNamespace)
+	}
+	if !h.AvoidsLandlock && (u == nil || int(u.UID) == os.Geteuid()) { // Permissions keep other users out, at no price.
+		methods = append(methods, shim.Landlock)
+	}
+	var failures []string
+	for _, m := range methods {
+		err := trials[m]()
+		if err == nil {
+			return m, nil
+		}
+		failures = append(failures, methodNames[m]+": "+err.Error())
+	}
+	return "", errors.New(strings.Join(failures, "; "))
 }
 
-// IsHidden reports whether [Hide] keeps a file from programs.
-func IsHidden(file string) bool {
-	return slices.ContainsFunc(currentPlan().paths, func(path string) bool { return isWithin(file, path) })
+// A view is what the programs of one shim see. The nil view hides nothing.
+type view struct {
+	hiding  *Hiding
+	method  shim.Method // It is empty if there is none, and why then says why.
+	why     error
+	secrets []secret // None is in another.
+	// lacksStandIn says that programs may use StandIn.Otherwise.
+	lacksStandIn bool
 }
 
-// with returns a plan that also hides dir and others, as [Hide] describes. It fails if this process lacks the right, or
-// if programs need dir.
-func (p plan) with(dir string, others []string) (_ plan, err error) {
-	if !hasCapability(unix.CAP_SYS_ADMIN) {
-		return p, errors.New("this process lacks CAP_SYS_ADMIN")
+// view returns the view for programs with r that start now. r may be nil.
+func (r *Restrictions) view() (*view, error) {
+	if r == nil || r.Hiding == nil {
+		return nil, nil
 	}
-	if needed := neededIn(dir); needed != "" {
-		return p, fmt.Errorf("jobs need %s, which is in %s", needed, dir)
+	v, err := r.Hiding.view(r.User)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotHidden, err)
 	}
-	p.version++
-	p.paths = append(slices.Clip(p.paths), realPath(dir))
-	for _, path := range others {
-		if path != "" && neededIn(path) == "" {
-			p.paths = append(p.paths, realPath(path))
+	if v.method == "" || len(v.secrets) == 0 {
+		return nil, nil
+	}
+	return v, nil
+}
+
+var errNotHidden = errors.New("hide the keys of the node")
+
+// view finds the secrets, and chooses a method if there are any.
+func (h *Hiding) view(u *User) (*view, error) {
+	v := &view{hiding: h}
+	found, err := h.Secrets.find(false)
+	if err != nil || !slices.ContainsFunc(found, isSecret) {
+		return v, err
+	}
+	v.method, v.why = h.method(u)
+	lent := h.Lent
+	if v.hasNamespace() {
+		if h.Secrets.lacksPlaces() {
+			found, err = h.Secrets.find(true)
+		}
+	} else {
+		found = slices.DeleteFunc(found, func(s secret) bool { return s.isPlace })
+		if v.lacksStandIn = h.StandIn != nil && h.StandIn.Otherwise != ""; v.lacksStandIn {
+			lent = append(slices.Clip(lent), realPath(h.StandIn.Otherwise))
 		}
 	}
-	if p.origin == nil {
-		p.origin, err = openOrigin()
+	for _, s := range found {
+		isNeeded := slices.ContainsFunc(h.Needed, func(path string) bool { return s.isDir && holds(s.path, path) })
+		isLent := slices.ContainsFunc(lent, func(path string) bool { return holds(s.path, path) || holds(path, s.path) })
+		isUsable := isNeeded || isLent || slices.Contains(h.Shown, s.path)
+		if !isUsable && !v.hides(s.path) {
+			v.secrets = append(v.secrets, s)
+		}
 	}
-	return p, err
+	return v, err
 }
 
-// try applies p to a thread that then ends, to learn whether the threads that start programs could follow it.
-func (p plan) try() (err error) {
-	var wg sync.WaitGroup
-	wg.Go(func() { onOwnThread(func() { err = new(view).follow(p) }) }) // Ends after a few system calls.
-	wg.Wait()
-	return err
+func (v *view) hasNamespace() bool {
+	return v.method == shim.MountNamespace || v.method == shim.UserNamespace
 }
 
-// neededIn returns a path in dir that programs need, or "". A working directory there would also lead past the cover.
-func neededIn(dir string) string {
+// hides reports whether path is a secret of v, or is in one.
+func (v *view) hides(path string) bool {
+	return slices.ContainsFunc(v.secrets, func(s secret) bool { return holds(s.path, path) })
+}
+
+// resolved returns h with the paths that views need: without symbolic links, and with all that programs need.
+func (h *Hiding) resolved() *Hiding {
 	program, _ := os.Executable() // The shim is beside it.
 	home, _ := os.UserHomeDir()   // Without one, programs need none.
-	for _, path := range []string{".", os.TempDir(), home, program} {
-		if path != "" && isWithin(path, dir) {
-			return realPath(path)
+	r := *h
+	r.Needed = mapPaths(append([]string{".", os.TempDir(), home, program}, h.Needed...), realPath)
+	r.Lent = mapPaths(h.Lent, realPath)
+	// Kubernetes makes each file of a secret a link, and programs look for the link.
+	r.Shown = mapPaths(h.Shown, func(file string) string { return filepath.Join(realPath(filepath.Dir(file)), filepath.Base(file)) })
+	r.Shown = append(r.Shown, mapPaths(h.Shown, realPath)...)
+	return &r
+}
+
+// mapPaths returns the results of f for the paths that are not empty, each once.
+func mapPaths(paths []string, f func(string) string) (mapped []string) {
+	for _, path := range paths {
+		if path != "" && !slices.Contains(mapped, f(path)) {
+			mapped = append(mapped, f(path))
 		}
 	}
-	return ""
+	return mapped
+}
+
+// prepare readies h for the programs of u, which may be nil.
+func (h *Hiding) prepare(u *User) error {
+	*h = *h.resolved()
+	v, err := h.view(u)
+	if err != nil || v.method != shim.Landlock {
+		return err
+	}
+	return v.makeRoom()
+}
+
+// Outlook says what h does for the programs of u, which may be nil.
+func (h *Hiding) Outlook(u *User) (o Outlook) {
+	v, _ := h.resolved().view(u) // After an error, no program starts.
+	o.Why, o.LacksStandIn = v.why, v.lacksStandIn
+	switch v.method {
+	case "":
+		for _, s := range v.secrets {
+			o.Exposed = append(o.Exposed, s.path)
+		}
+	case shim.Landlock:
+		o.Closed = slices.DeleteFunc(v.closedDirs(), func(dir string) bool { return unix.Access(dir, unix.W_OK) != nil })
+	}
+	return o
+}
+
+// apply makes cmd, a shim that is yet to start, take the view v first. The caller closes given after the start.
+func (v *view) apply(cmd *exec.Cmd) (given *os.File, err error) {
+	if v == nil {
+		return nil, nil
+	}
+	switch v.method {
+	case shim.Landlock:
+		given, err = v.ruleset(cmd.Path)
+	case shim.UserNamespace:
+		cmd.SysProcAttr.Cloneflags = unix.CLONE_NEWUSER | unix.CLONE_NEWNS
+		cmd.SysProcAttr.AmbientCaps = []uintptr{unix.CAP_SYS_ADMIN}
+		given, err = v.coverList()
+	default:
+		cmd.SysProcAttr.Cloneflags = unix.CLONE_NEWNS
+		given, err = v.coverList()
+	}
+	if err != nil {
+		return nil, err
+	}
+	var then []string
+	if len(cmd.Args) > 0 {
+		then = append([]string{cmd.Path}, cmd.Args...)
+	}
+	cmd.Args = shim.HidingArgv(v.method, 3+len(cmd.ExtraFiles), os.Geteuid(), os.Getegid(), then...)
+	cmd.ExtraFiles = append(cmd.ExtraFiles, given)
+	return given, nil
+}
+
+// startIn starts cmd, a shim, with the view v. It runs on the spawner.
+func startIn(v *view, cmd *exec.Cmd) error {
+	given, err := v.apply(cmd)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errNotHidden, err)
+	}
+	defer closeAll(given)
+	return cmd.Start()
+}
+
+// notHidden returns the error for the value of [shim.NotHidden].
+func notHidden(errno uint32) error {
+	return fmt.Errorf("%w: %w", errNotHidden, cmp.Or(syscall.Errno(errno), syscall.EIO))
+}
+
+// A viewKey tells views apart.
+type viewKey struct {
+	// hidden differs if an earlier view misses a secret or a mount.
+	hidden string
+	// shown differs if it shows outdated stand-ins, or misses new files beside the way to a secret.
+	shown string
+}
+
+// key returns the key of v.
+func (v *view) key() viewKey {
+	if v == nil {
+		return viewKey{}
+	}
+	var hidden, shown []byte
+	changing := slices.Clone(v.hiding.Shown)
+	if v.hasNamespace() {
+		hidden = fmt.Append(hidden, mountsVersion())
+		if in := v.hiding.StandIn; in != nil {
+			changing = append(changing, in.Dir)
+		}
+	} else {
+		changing = append(changing, v.closedDirs()...)
+	}
+	for _, s := range v.secrets {
+		hidden = append(append(hidden, 0), s.path...)
+		if v.hasNamespace() { // A cover goes with the file that is replaced.
+			hidden = fmt.Append(hidden, s.id)
+		}
+	}
+	for _, path := range changing {
+		var info unix.Stat_t
+		_ = unix.Stat(path, &info) // A missing file has the time 0.
+		shown = fmt.Append(shown, info.Ino, info.Ctim)
+	}
+	return viewKey{string(hidden), string(shown)}
 }

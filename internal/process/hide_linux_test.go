@@ -8,73 +8,172 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tandem-actors/tandem/internal/process/shim"
+	"github.com/tandem-actors/tandem/internal/testkit/forbid"
 )
 
-// The mounts of a machine with systemd are shared, and those of others are private.
-func TestHide_keepsOnlyItsPathsFromRoot(t *testing.T) {
+func TestHiding_keepsOnlyTheSecretsFromPrograms(t *testing.T) {
 	t.Parallel()
-	probe := exec.CommandContext(t.Context(), "true")
-	probe.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
-	if err := probe.Run(); os.Geteuid() != 0 || err != nil {
-		t.Skipf("it needs root, who may mount: %v", err)
+	ownMounts := &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS} // Go makes the mounts private.
+	plain := new(syscall.SysProcAttr)
+	if os.Geteuid() == 0 {
+		plain.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
 	}
-	for _, mounts := range []string{"shared", "private"} {
-		host := exec.CommandContext(t.Context(), os.Args[0])
-		host.Env = append(os.Environ(), role+"=hider", "MOUNTS="+mounts, "DIR="+t.TempDir())
-		host.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS} // Go makes the mounts private.
-		if out, err := host.CombinedOutput(); err != nil {
-			t.Errorf("with %s mounts: %v\n%s", mounts, err, out)
-		}
+	// The units of systemd give a node these.
+	ofUnit := &syscall.SysProcAttr{Credential: plain.Credential, AmbientCaps: []uintptr{unix.CAP_SYS_ADMIN, unix.CAP_SETUID, unix.CAP_SETGID, unix.CAP_KILL}}
+	for name, c := range map[string]struct {
+		attr   *syscall.SysProcAttr
+		method shim.Method
+		mounts string // Those of a machine with systemd are shared, and those of others are private.
+	}{
+		"root with shared mounts":  {ownMounts, shim.MountNamespace, "shared"},
+		"root with private mounts": {ownMounts, shim.MountNamespace, "private"},
+		"unit":                     {ofUnit, shim.MountNamespace, ""},
+		"user":                     {plain, shim.UserNamespace, ""},
+		"user in a container":      {plain, shim.Landlock, ""},
+		"root in a container":      {new(syscall.SysProcAttr), shim.Landlock, ""},
+		"nothing works":            {plain, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			probe := exec.CommandContext(t.Context(), "true")
+			switch c.method {
+			case shim.UserNamespace:
+				probe = exec.CommandContext(t.Context(), "unshare", "--user", "--map-root-user", "--mount", "true")
+			case shim.MountNamespace:
+				probe = exec.CommandContext(t.Context(), "unshare", "--mount", "true")
+			case shim.Landlock:
+				forbid.NeedLandlock(t)
+				forbid.Namespaces(t)
+			default:
+				forbid.Namespaces(t)
+				forbid.Landlock(t)
+			}
+			probe.SysProcAttr = c.attr
+			if err := probe.Run(); err != nil {
+				t.Skipf("it needs the right to run %v in this way: %v", probe.Args, err)
+			}
+			dir, err := os.MkdirTemp("", "hide-") //nolint:usetesting // That of the test is closed to other users.
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer os.RemoveAll(dir)
+			if user := c.attr.Credential; user != nil {
+				if err := os.Chown(dir, int(user.Uid), int(user.Gid)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			host, out := process("hider", c.attr)
+			host.Dir = dir
+			host.Env = append(host.Env, "METHOD="+string(c.method), "MOUNTS="+c.mounts, "HOME="+dir, "TMPDIR="+dir)
+			if err := host.Run(); err != nil {
+				t.Errorf("%v\n%s", err, out)
+			}
+		})
 	}
 }
 
 func init() { programs["hider"] = hider }
 
-// hider hides files in $DIR, and checks what programs see.
+// hider hides files in its working directory, which is its home, and checks what programs see.
 func hider() (err error) {
-	if os.Getenv("MOUNTS") == "shared" {
+	method, mounts := shim.Method(os.Getenv("METHOD")), os.Getenv("MOUNTS")
+	if mounts == "shared" {
 		err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_SHARED, "")
 	}
-	write := func(file string) error { return os.WriteFile(file, []byte("secret"), 0o600) }
-	err = errors.Join(err, os.Chdir(os.Getenv("DIR")), os.Mkdir("state", 0o700), os.Mkdir("later", 0o700), write("state/key"), write("token"))
-	if err != nil {
-		return err
+	write := func(file, text string) error {
+		return errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file+".new", []byte(text), 0o600), os.Rename(file+".new", file))
 	}
-	if Hide(".") == nil || HideFailure() == nil || IsHidden("token") {
-		return errors.New("the working directory counts as hidden")
+	for _, file := range []string{"up/state/key", "token", "app/keys/node"} {
+		err = errors.Join(err, write(file, "secret"))
 	}
-	if err := Hide("state", "token", "missing", "."); err != nil {
+	for _, file := range []string{"up/state/ca", "up/plain", "work/plain", "app/code", "lent/key"} {
+		err = errors.Join(err, write(file, "plain"))
+	}
+	secrets := new(Secrets)
+	defer secrets.Close()
+	secrets.Add("up/state", "token", "missing", ".", "app", "app/keys", "lent", "logins/file", "")
+	secrets.AddPlaces("logins")
+	standIn := &StandIn{Dir: "logins", Files: func() map[string][]byte { return map[string][]byte{"copy": []byte("plain")} }}
+	// With Inherit, this process is not dumpable, and so cannot give a user namespace its ids.
+	r := &Restrictions{Inherit: []string{"*"}, Hiding: &Hiding{Secrets: secrets, Needed: []string{"app/code"}, Lent: []string{"lent"}, Shown: []string{"up/state/ca"}, StandIn: standIn}}
+	if err = errors.Join(err, r.Prepare()); err != nil {
 		return err
 	}
 	g := NewGroup()
 	defer g.Close(context.Background())
+	run := func(script string) error {
+		return errors.Join(runScript(g, r, script, true), runScript(g, r, script, false))
+	}
+	got, why := r.Hiding.method(nil)
+	outlook := r.Hiding.Outlook(nil)
+	switch {
+	case got != method:
+		return fmt.Errorf("the method is %q: %w", got, why)
+	case outlook.IsExposed("up/state/key") != (method == ""), outlook.IsExposed("lent/key"):
+		return fmt.Errorf("exposed are %v", outlook.Exposed)
+	case slices.Contains(outlook.Closed, realPath(".")) != (method == shim.Landlock):
+		return fmt.Errorf("closed are %v", outlook.Closed)
+	case method == "":
+		return run("test -s token")
+	}
 	const isHidden = `
-		umount state token 2>/dev/null
-		test -z "$(cat state/key token /proc/$HOST/root$DIR/state/key /proc/$HOST/environ 2>/dev/null)"`
-	return errors.Join(
-		runScript(g, isHidden+" && echo >written"),
-		os.Remove("written"),
-		write("state/new"),
-		os.Rename("state/new", "state/key"),
-		unix.Mount("later", "later", "tmpfs", 0, ""),
-		write("later/file"),
-		runScript(g, isHidden+" && cat later/file"),
+		umount */state token 2>/dev/null || true
+		for file in */state/key token app/keys/node logins/file /proc/$HOST/cwd/token /proc/$HOST/environ; do
+			test -z "$(cat $file 2>/dev/null)" || { echo reads $file; exit 1; }
+		done
+		for dir in */state app/keys; do
+			rm -f $dir/node 2>/dev/null || true
+			if (echo >$dir/new) 2>/dev/null; then echo changes $dir; exit 1; fi
+		done
+	`
+	const works = `
+		test "$(cat up/state/ca up/plain app/code lent/key)" = plainplainplainplain
+		test "$(id -u):$(id -g)" = $IDS
+		test $(id -u) = 0 || grep -q 'CapPrm:.0*$' /proc/self/status
+		mkdir -p work/a ~/.cache/b; echo >work/a/file; ln -f work/a/file ~/.cache/b; cat ~/.cache/b/file
+		file=$(mktemp); echo >$file; cat $file; rm $file
+	`
+	err = errors.Join(
+		run(isHidden+works),
+		write("up/state/key", "another secret"), write("token", "another secret"), write("logins/file", "secret"), write("later", "plain"),
+		run(isHidden+"cat later"),
+		os.Rename("up", "moved"), // As a program can, unless Landlock hides the secret.
+		run(isHidden),
 	)
+	if _, gone := os.Stat("app/keys/node"); gone != nil {
+		return gone
+	}
+	if method != shim.Landlock {
+		err = errors.Join(err, run("cat logins/copy; echo >~/new; rm ~/new"))
+	}
+	if mounts != "" {
+		err = errors.Join(err, unix.Mount("work", "work", "tmpfs", 0, ""), write("work/mounted", "plain"), run(isHidden+"cat work/mounted"))
+	}
+	return err
 }
 
-// runScript runs a script with a lasting shim, and returns an error unless it succeeds.
-func runScript(g *Group, script string) error {
-	c := Command{Path: "sh", Args: []string{"-c", script}, Env: []string{fmt.Sprint("HOST=", os.Getpid())}}
+// runScript runs a script with a lasting shim or with one of its own, and returns an error unless it succeeds.
+func runScript(g *Group, r *Restrictions, script string, isLasting bool) error {
+	c := Command{Path: "sh", Args: []string{"-ec", script}, Restrictions: r}
+	c.Env = []string{fmt.Sprint("HOST=", os.Getpid()), fmt.Sprintf("IDS=%d:%d", os.Getuid(), os.Getgid())}
 	stdio, err := NewStdio(&c, true)
 	if err != nil {
 		return err
 	}
 	defer stdio.Close()
+	if !isLasting {
+		_ = c.Input.Close()
+		c.Input = nil
+	}
 	tree, err := g.StartTree(context.Background(), c)
 	if err != nil {
 		return err

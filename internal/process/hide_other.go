@@ -4,34 +4,27 @@ package process
 
 import (
 	"errors"
+	"os"
 	"runtime"
+	"slices"
 )
 
-// MayHide reports whether this process has the rights for [Hide], which it never has here.
-func MayHide() bool { return false }
+// foundSecrets is empty, because nothing is hidden here.
+type foundSecrets struct{}
 
-// WithholdAdmin does nothing here. On Linux, it keeps programs from inheriting the capability that [Hide] needs.
-func WithholdAdmin() {}
+func (foundSecrets) close() {}
 
-// Hide always fails here. On Linux, it hides directories and files from the programs that this process starts.
-func Hide(string, ...string) error {
-	return errors.New("this needs Linux, and the system is " + runtime.GOOS)
-}
-
-// HideFailure returns nil, because a user could do nothing about it here. On Linux, it says why [Hide] has failed.
-func HideFailure() error { return nil }
-
-// IsHidden reports whether [Hide] keeps a file from programs, which it never does here.
-func IsHidden(string) bool { return false }
-
-// A view is the files that programs see. Here they see what this process does, so there is nothing to update.
-type view struct{}
-
-func (*view) update() error { return nil }
-
-// onOwnThread calls f on a thread that no other goroutine uses meanwhile.
-func onOwnThread(f func()) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	f()
+// Outlook returns all secrets as exposed, except for those that are lent or shown.
+func (h *Hiding) Outlook(*User) (o Outlook) {
+	h.Secrets.mu.Lock()
+	defer h.Secrets.mu.Unlock()
+	for _, path := range h.Secrets.paths {
+		overlaps := func(other string) bool { return isWithin(path, other) || isWithin(other, path) }
+		isShown := func(file string) bool { return isWithin(path, file) }
+		if _, err := os.Stat(path); err == nil && !slices.ContainsFunc(h.Lent, overlaps) && !slices.ContainsFunc(h.Shown, isShown) {
+			o.Exposed = append(o.Exposed, path)
+		}
+	}
+	o.Why = errors.New("this needs Linux, and the system is " + runtime.GOOS)
+	return o
 }

@@ -26,7 +26,7 @@ type lastingShim struct {
 	leaf    shim.Leaf     // The control group of its trees, unless their limits have one; may be empty.
 	leafTag uint64        // It gives leaf its name.
 	rights  *Restrictions // Those of all its trees; may be nil.
-	view    int           // The viewVersion at its start.
+	view    viewKey       // That of its view.
 	expiry  *time.Timer   // Runs while it is idle.
 	isGone  bool          // Whether close has been called.
 }
@@ -64,13 +64,16 @@ func (g *Group) guard(ctx context.Context, a *reservation, rights *Restrictions)
 func (g *Group) withShim(ctx context.Context, a *reservation, rights *Restrictions, use func(*lastingShim) error) (err error) {
 	for {
 		if a.keeper == nil {
-			a.keeper = g.takeIdleShim(rights)
-		}
-		if a.keeper == nil {
-			if a.keeper, err = g.newLastingShim(ctx, rights); err != nil {
+			v, err := rights.view()
+			if err != nil {
 				return err
 			}
-			return use(a.keeper)
+			if a.keeper = g.takeIdleShim(rights, v.key()); a.keeper == nil {
+				if a.keeper, err = g.newLastingShim(ctx, rights, v); err != nil {
+					return err
+				}
+				return use(a.keeper)
+			}
 		}
 		if err = use(a.keeper); !errors.Is(err, errShimGone) {
 			return err
@@ -81,17 +84,17 @@ func (g *Group) withShim(ctx context.Context, a *reservation, rights *Restrictio
 }
 
 // newLastingShim starts a shim, and waits until it takes requests.
-func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions) (*lastingShim, error) {
+func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions, v *view) (*lastingShim, error) {
 	m, err := findFeatures()
 	if err != nil {
 		return nil, err
 	}
-	s := &lastingShim{rights: rights, view: viewVersion()}
+	s := &lastingShim{rights: rights, view: v.key()}
 	if s.cmd, s.conn, err = newShim(m.shim, []string{shim.Name, shim.Lasting}, shim.LastingEnv); err != nil {
 		return nil, err
 	}
 	s.cmd.ExtraFiles = withLock(s.cmd.ExtraFiles)
-	err = g.onSpawner(ctx, s.cmd.Start)
+	err = g.onSpawner(ctx, func() error { return startIn(v, s.cmd) })
 	_ = s.cmd.ExtraFiles[0].Close()
 	if err != nil {
 		return nil, errors.Join(err, s.conn.Close())
@@ -101,7 +104,11 @@ func (g *Group) newLastingShim(ctx context.Context, rights *Restrictions) (*last
 	s.leaf = m.leaf(s.leafTag)
 	s.records = bufio.NewReaderSize(s.conn, 4*shim.RecordSize)
 	_ = s.conn.SetReadDeadline(time.Now().Add(shimTimeout))
-	if _, _, err := readRecord(s.conn, s.records); err != nil {
+	kind, value, err := readRecord(s.conn, s.records)
+	if kind == shim.NotHidden {
+		err = notHidden(value)
+	}
+	if err != nil {
 		s.close()
 		return nil, fmt.Errorf("shim %s: %w", m.shim, err)
 	}
@@ -190,17 +197,21 @@ func (g *Group) addIdleShim(s *lastingShim) bool {
 	return true
 }
 
-// takeIdleShim returns an idle shim for trees with these rights, or nil. It takes the latest, so that the shims
-// that only a burst has needed expire.
-func (g *Group) takeIdleShim(rights *Restrictions) *lastingShim {
-	version := viewVersion()
+// takeIdleShim returns an idle shim for trees with these rights and this view, or nil. It takes the latest, so that the shims
+// that only a burst has needed expire. It ends those with an outdated view, which would otherwise pile up.
+func (g *Group) takeIdleShim(rights *Restrictions, view viewKey) *lastingShim {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, s := range slices.Backward(g.idle) {
-		if s.rights == rights && s.view == version {
-			g.idle = slices.Delete(g.idle, i, i+1)
+		if s.rights != rights {
+			continue
+		}
+		g.idle = slices.Delete(g.idle, i, i+1)
+		if s.view == view {
 			return s
 		}
+		s.expiry.Stop()
+		g.wg.Go(s.close) // Ends when the kernel has killed the shim.
 	}
 	return nil
 }

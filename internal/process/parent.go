@@ -26,7 +26,8 @@ type Parent struct {
 	*Tree
 	requests *os.File      // Our end of its descriptor 3.
 	env      []string      // Its whole environment.
-	view     int           // The viewVersion with which it has started.
+	rights   *Restrictions // Its own; may be nil.
+	hidden   string        // What was hidden from it at its start, see viewKey.
 	turn     chan struct{} // Full while a request has no answer.
 
 	forksMu sync.Mutex // Guards forks.

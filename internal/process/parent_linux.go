@@ -39,7 +39,7 @@ func (g *Group) StartParent(ctx context.Context, c Command, answers *os.File) (*
 		closeAll(answers)
 		return nil, err
 	}
-	p := &Parent{requests: ours, view: viewVersion(), turn: make(chan struct{}, 1)}
+	p := &Parent{requests: ours, turn: make(chan struct{}, 1)}
 	c.Files, c.becomes = []*os.File{theirs, answers}, p
 	if p.Tree, err = g.StartTree(ctx, c); err != nil {
 		closeAll(ours)
@@ -85,8 +85,11 @@ func (p *Parent) Release(ctx context.Context) error {
 	return nil
 }
 
-// IsOutdated reports whether a new program would see other files than the forks of p do; see [Hide].
-func (p *Parent) IsOutdated() bool { return p.view != viewVersion() }
+// IsOutdated reports whether a new program would see other files than the forks of p do; see [Hiding].
+func (p *Parent) IsOutdated() bool {
+	v, err := p.rights.view()
+	return err != nil || v.key().hidden != p.hidden
+}
 
 // moveTo moves a process into a control group.
 func moveTo(group string, pid int) error {

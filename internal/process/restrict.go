@@ -32,6 +32,8 @@ type Restrictions struct {
 	// Memory and Processes limit the whole tree, unless they are 0. A tree that exceeds a limit is
 	// killed, see [Exit].Exceeded.
 	Memory, Processes int64
+	// Hiding, if not nil, keeps secrets from the program where the system allows that, see [Hiding.Outlook]. Prepare changes it.
+	Hiding *Hiding
 }
 
 // A Resource is what a limit of [Restrictions] applies to.
@@ -106,7 +108,7 @@ func (g *Group) release(a *reservation) error {
 // restrict returns c with its whole environment in Env, and with the directory that a gives it.
 func (a *reservation) restrict(c Command) (Command, error) {
 	env, r := os.Environ(), cmp.Or(c.Restrictions, new(Restrictions))
-	env = slices.DeleteFunc(env, func(variable string) bool { return !r.inherits(variable) })
+	env = slices.DeleteFunc(env, func(variable string) bool { return !r.Inherits(variable) })
 	if a.User != nil {
 		name := cmp.Or(r.User.name, fmt.Sprint(a.User.UID))
 		env = append(env, "USER="+name, "LOGNAME="+name, "HOME="+cmp.Or(r.User.home, a.Tmp, "/"))
@@ -126,8 +128,8 @@ func (a *reservation) restrict(c Command) (Command, error) {
 	return c, err
 }
 
-// inherits reports whether the program gets a variable of this process, which is given as NAME=value.
-func (r *Restrictions) inherits(variable string) bool {
+// Inherits reports whether the program gets a variable of this process, which is given as NAME or NAME=value.
+func (r *Restrictions) Inherits(variable string) bool {
 	name, _, _ := strings.Cut(variable, "=")
 	if slices.Contains(r.Withhold, name) {
 		return false

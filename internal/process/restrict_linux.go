@@ -22,6 +22,11 @@ func (r Restrictions) prepareSystem() error {
 			return os.NewSyscallError("prctl", err)
 		}
 	}
+	if r.Hiding != nil {
+		if err := r.Hiding.prepare(r.User); err != nil {
+			return err
+		}
+	}
 	if r.User.isOther() {
 		return r.User.check()
 	}

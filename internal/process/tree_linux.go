@@ -75,18 +75,23 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 	if c.Parent != nil {
 		return g.startForked(ctx, t, c, r)
 	}
-	if c.becomes != nil {
-		c.becomes.env = c.Env
-	}
 	hasAllStreams := c.Input != nil && c.Output != nil && c.Errors != nil
 	if hasAllStreams && len(c.Files) == 0 {
 		return g.startLasting(ctx, t, c, r)
 	}
-	return g.onSpawner(ctx, func() error { return g.startShim(t, c, m.shim, r) })
+	v, err := c.Restrictions.view()
+	if err != nil {
+		return err
+	}
+	if c.becomes != nil {
+		c.becomes.env = c.Env
+		c.becomes.rights, c.becomes.hidden = c.Restrictions, v.key().hidden
+	}
+	return g.onSpawner(ctx, func() error { return g.startShim(t, c, m.shim, r, v) })
 }
 
 // startShim starts a shim for the one program of r. It runs on the spawner.
-func (g *Group) startShim(t *Tree, c Command, path string, r shim.Request) (err error) {
+func (g *Group) startShim(t *Tree, c Command, path string, r shim.Request, v *view) (err error) {
 	if t.cmd, t.conn, err = newShim(path, r.Argv(), r.Env); err != nil {
 		return err
 	}
@@ -98,7 +103,7 @@ func (g *Group) startShim(t *Tree, c Command, path string, r shim.Request) (err 
 	t.cmd.ExtraFiles = withLock(append(t.cmd.ExtraFiles, c.Files...))
 	t.cmd.Stdout, t.cmd.Stderr = t.stdout, t.stderr
 	attach(t.cmd, c)
-	if err = g.add(t, t.cmd.Start); err != nil {
+	if err = g.add(t, func() error { return startIn(v, t.cmd) }); err != nil {
 		_ = t.conn.Close()
 	}
 	return err
@@ -167,6 +172,9 @@ func (t *Tree) watch() {
 			t.started <- nil
 		case shim.Failed:
 			t.started <- t.explain(syscall.Errno(value))
+			gone = true
+		case shim.NotHidden:
+			t.started <- notHidden(value)
 			gone = true
 		case shim.Exited:
 			t.reaped(syscall.WaitStatus(value))

@@ -139,7 +139,7 @@ func (b *Bearer) Equip(c Client) error {
 	if err != nil {
 		return err
 	}
-	encrypted, err := keys.OpenTLS(*b.keys)
+	encrypted, err := keys.OpenClientTLS(*b.keys)
 	if err != nil {
 		return usererr.ExplainKeys(err)
 	}

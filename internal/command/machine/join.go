@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/node/joiner"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 )
@@ -18,7 +19,6 @@ type joinFlags struct {
 	node  *node.Launcher
 	state *stateFlag
 	flags *tokenFlags
-	hide  *hideFlag
 
 	ephemeral ephemeralFlags
 }
@@ -39,7 +39,6 @@ settings are those of "tandem start".`,
 		Args: cli.OptionalArg("SERVER"),
 	}
 	j := &joinFlags{state: addState(cmd, "join"), flags: addToken(cmd, joinTokenVar)}
-	j.hide = addHide(cmd, j.flags)
 	j.ephemeral.add(cmd, "this machine")
 	j.node = node.AddFlags(cmd, joiner.NodeDefaults(), "http", "allow-origin", "http-memory", "owner-requests")
 	j.node.Role = node.Machine
@@ -61,9 +60,6 @@ func (j *joinFlags) run(cmd *cobra.Command, args []string) (err error) {
 	if cfg.StateDir, err = j.state.path(); err != nil {
 		return err
 	}
-	if err := j.hide.apply(cfg.StateDir); err != nil {
-		return err
-	}
 	j.node.Fix("http")
 	return j.runMachine(cmd, cfg, logJoined)
 }
@@ -78,6 +74,7 @@ func (j *joinFlags) runMachine(cmd *cobra.Command, machine joiner.Config, ready 
 		return err
 	}
 	defer m.Close()
+	hideSecrets(cmd, j.node, membership.SharedDir(machine.StateDir))
 	m.Configure(&j.node.Config)
 	j.node.FixCluster()
 	return j.node.Run(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context, cfg runner.Config) error {

@@ -2,15 +2,19 @@ package machine
 
 import (
 	"cmp"
+	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/command/registrar"
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/node/server"
-	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
 // serverFlags are the flags of server.
@@ -19,7 +23,6 @@ type serverFlags struct {
 	node     *node.Launcher
 	state    *stateFlag
 	flags    *tokenFlags
-	hide     *hideFlag
 	secret   *secretFlag
 	database *registrar.DatabaseFlags
 	origin   server.Origin
@@ -44,7 +47,6 @@ Signals and further settings are those of "tandem start".`,
 		Args: cli.Args(),
 	}
 	s := &serverFlags{Config: server.Defaults(), state: addState(cmd, "server"), flags: addToken(cmd, joinTokenVar)}
-	s.hide = addHide(cmd, s.flags)
 	s.secret = addSecret(cmd)
 	r := &s.Registrar
 	flags := cmd.Flags()
@@ -93,10 +95,9 @@ func (s *serverFlags) run(cmd *cobra.Command, _ []string) error {
 	if err := s.check(cmd); err != nil {
 		return err
 	}
-	s.hide.given = []string{s.Fleet.KeysFrom, s.TLSKey, s.secret.path()}
-	if err := s.hideKeys(); err != nil {
-		return err
-	}
+	_, err := enroll.Open(s.StateDir)
+	makesKeys := errors.Is(err, enroll.ErrNoState) && s.Join+s.Fleet.KeysFrom == "" && len(s.Secret) == 0
+	savesLogin := makesKeys && logging.MayShowSecrets(cmd.OutOrStdout())
 	s.Ready = func(self enroll.Server, state *enroll.State) error {
 		return s.printBanner(cmd.OutOrStdout(), self, state)
 	}
@@ -108,23 +109,17 @@ func (s *serverFlags) run(cmd *cobra.Command, _ []string) error {
 	if s.origin, err = srv.Identify(cmd.Context()); err != nil {
 		return err
 	}
+	hideSecrets(cmd, s.node, s.StateDir) // That of a copy without state may have the keys from before its move.
 	srv.Configure(&s.node.Config)
 	s.node.FixCluster()
 	s.node.Fix("name", "http", "ring")
-	return s.node.Run(cmd.Context(), cmd.ErrOrStderr(), srv.Run)
-}
-
-// hideKeys keeps the keys of the server from its jobs.
-func (s *serverFlags) hideKeys() error {
-	if !s.IsStateless() {
-		return s.hide.apply(s.StateDir)
-	}
-	root, err := server.ScratchRoot()
-	if err != nil {
-		return err
-	}
-	s.hide.given = append(s.hide.given, s.StateDir) // It may have the keys from before the move.
-	return s.hide.applyWithDefault(root, process.MayHide() || isOfUnit(s.StateDir))
+	return s.node.Run(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context, cfg runner.Config) error {
+		if savesLogin && len(cfg.Pools) > 0 {
+			// Workers start before the login is saved, and only a file that exists is hidden by Landlock.
+			_ = logins.Update(func(*logins.Saved) error { return nil }) // The banner reports the failure to save.
+		}
+		return srv.Run(ctx, cfg)
+	})
 }
 
 // check completes the flags, and returns an error for those that cannot work.

@@ -3,7 +3,6 @@ package machine
 import (
 	"cmp"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -51,13 +50,4 @@ func (f *secretFlag) read() (secret.Set, error) {
 		return nil, cli.Errorf(cli.Usage, secret.Hint, "%s: %w", from, err)
 	}
 	return set, nil
-}
-
-// path returns the file from which the secret was read, or "".
-func (f *secretFlag) path() string {
-	path, err := filepath.EvalSymlinks(f.file)
-	if err != nil || f.file == "" { // A name like /dev/stdin may lead to no path.
-		return ""
-	}
-	return path
 }

@@ -70,7 +70,6 @@ prints it, and the old code stays.
 	s.state = addState(cmd, "join")
 	cmd.Flag("state-dir").Usage = "`directory` with this machine's keys and state; without a server, for this node alone, which notes its runs there; also $" + stateVar + " (default: below ~/.local/state/tandem)"
 	s.flags = addToken(cmd, joinTokenVar)
-	s.hide = addHide(cmd, s.flags)
 	s.ephemeral.add(cmd, "this machine")
 	cmd.Flags().StringVar(&s.join, "join", "", "`SERVER` of the cluster, with a token the first time")
 	cmd.Flags().StringVar(&s.nats, "nats", "", "`URL` of NATS, for a cluster without a server; also $TANDEM_CLUSTER")
@@ -167,9 +166,6 @@ func (s *starter) runFound(cmd *cobra.Command) error {
 		}
 		switch {
 		case err == nil:
-			if err := s.hide.apply(membership.SharedDir(dir)); err != nil {
-				return err
-			}
 			return s.runMember(cmd, joiner.Config{StateDir: dir})
 		case enroll.IsServer(dir):
 			return s.runAtServer(cmd, dir)
@@ -207,7 +203,7 @@ func (s *starter) stateDirs() ([]string, error) {
 
 // runLocal runs the node in the cluster of tandem local. Flags override what that cluster has announced.
 func (s *starter) runLocal(cmd *cobra.Command, local logins.Local) error {
-	s.node.URL = local.NATS
+	s.node.URL, s.node.IsLocal = local.NATS, true
 	if !cmd.Flags().Changed("realm") {
 		s.node.Realm = local.Realm
 	}
@@ -219,9 +215,10 @@ func (s *starter) runLocal(cmd *cobra.Command, local logins.Local) error {
 
 // runPlain runs the node in a cluster without a server.
 func (s *starter) runPlain(cmd *cobra.Command) error {
-	if err := cmp.Or(s.hide.refuse(), s.ephemeral.refuse()); err != nil { //nolint:staticcheck // cmp.Or returns nil if all are nil.
+	if err := s.ephemeral.refuse(); err != nil {
 		return err
 	}
+	hideSecrets(cmd, s.node, "")
 	if cmd.Flags().Changed("nats") || cmd.Flags().Changed("join") {
 		s.node.URL = cmp.Or(s.nats, s.join)
 		s.node.Fix("join")
@@ -255,9 +252,6 @@ func (s *starter) runJoining(cmd *cobra.Command) (err error) {
 	if machine.StateDir, err = s.state.path(); err != nil {
 		return err
 	}
-	if err := s.hide.apply(machine.StateDir); err != nil {
-		return err
-	}
 	return s.runMember(cmd, machine)
 }
 
@@ -274,9 +268,7 @@ func (s *starter) runAtServer(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return cli.Errorf(cli.Unreachable, "start it with: tandem server", "the server of this machine has not started yet: %w", err)
 	}
-	if err := s.hide.apply(dir); err != nil {
-		return err
-	}
+	hideSecrets(cmd, s.node, dir)
 	addr := self.At(self.NATS)
 	s.useJoinDefaults(cmd)
 	s.node.UseServerKeys(enroll.KeysIn(dir))

@@ -9,12 +9,14 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
 	"github.com/tandem-actors/tandem/internal/gateway/apptools"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
+	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/node/poolset"
 )
 
@@ -29,7 +31,8 @@ const (
 type apps struct {
 	names                []string
 	python               string
-	workers, concurrency int // If zero, the app decides.
+	workers, concurrency int              // If zero, the app decides.
+	secrets              *secrets.Machine // They are hidden from the import. It may be nil.
 
 	imported
 }
@@ -110,7 +113,8 @@ func (a *apps) importAll(ctx context.Context, others poolset.Configs, stderr io.
 
 // add adds the pools and tools of the named app to a. others has the pools that belong to no app.
 func (a *apps) add(ctx context.Context, python python, name string, others poolset.Configs, stderr io.Writer) (settings.List, error) {
-	text, code, err := python.askSettings(ctx, name, stderr)
+	hiding := a.secrets.HidingFor(secrets.Named{Files: []string{usertext.Env(secrets.TokenFileVar)}})
+	text, code, err := python.askSettings(ctx, name, hiding, stderr)
 	if code != nil {
 		a.codes = append(a.codes, code)
 	}

@@ -77,13 +77,18 @@ func findPython(flag, self, active string) python {
 
 // askSettings returns the settings of the named app as JSON. If that fails, Python's explanation goes to stderr. Its other
 // output is dropped, because each worker prints the same when it imports the app. code may be nil, and may come with an
-// error.
-func (p python) askSettings(ctx context.Context, app string, stderr io.Writer) (text []byte, code *appcode.Code, err error) {
+// error. hiding may be nil, too.
+func (p python) askSettings(ctx context.Context, app string, hiding *process.Hiding, stderr io.Writer) (text []byte, code *appcode.Code, err error) {
+	rights := &process.Restrictions{Hiding: hiding} // Like a worker, it gets neither secrets nor the right to change its user.
+	if err := rights.Prepare(); err != nil {
+		return nil, nil, fmt.Errorf("app %s: %w", app, err)
+	}
 	limited, stop := context.WithTimeoutCause(ctx, importTimeout, fmt.Errorf("it was not imported within %v", importTimeout))
 	defer stop()
 	out, errOut := &tailBuffer{max: maxSettings}, &tailBuffer{max: 64 << 10}
 	exit, err := runToEnd(limited, process.Command{
 		Path: p.path, Args: []string{"-m", "tandem", "settings", app}, Env: []string{"TANDEM_CODE_REPORT=1"}, Stdout: out, Stderr: errOut,
+		Restrictions: rights,
 	})
 	switch {
 	case err == nil:
@@ -98,7 +103,6 @@ func (p python) askSettings(ctx context.Context, app string, stderr io.Writer) (
 func runToEnd(ctx context.Context, command process.Command) (exit process.Exit, err error) {
 	group := process.NewGroup()
 	defer func() { err = errors.Join(err, group.Close(ctx)) }()
-	command.Restrictions = new(process.Restrictions) // Like a worker, it must not inherit the right to change its user.
 	tree, err := group.StartTree(ctx, command)
 	if err != nil {
 		return exit, err

@@ -120,6 +120,7 @@ func (l *Launcher) load(ctx context.Context, stderr io.Writer) (settings.List, e
 	if err := l.apps.checkOverrides(l.flags); err != nil {
 		return all, err
 	}
+	l.NoteSecrets() // The import of an app must not see them either.
 	var ofApps settings.List
 	l.Pools, ofApps, err = l.apps.load(ctx, l.Pools, stderr)
 	l.offered.AppTools = l.apps.announcements

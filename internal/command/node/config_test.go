@@ -94,8 +94,8 @@ func TestHelp_hidesPasswords(t *testing.T) {
 // Each key of the settings file has a flag of run, and each flag has a key.
 func TestConfig_keysAreFlags(t *testing.T) {
 	run := runCommand()
-	known := map[string]bool{"config": true, "child": true, "shared-dir": true, "allow-other-users": true, "help": true, "pool": true} // The file has a section for pools.
-	for _, flag := range append([]string{"app", "python", "reload"}, overrides...) {                                                   // Like --pool, these make pools without a file.
+	known := map[string]bool{"config": true, "child": true, "shared-dir": true, "allow-other-users": true, hideFlag: true, "help": true, "pool": true} // The file has a section for pools.
+	for _, flag := range append([]string{"app", "python", "reload"}, overrides...) {                                                                   // Like --pool, these make pools without a file.
 		known[flag] = true
 	}
 	for _, k := range keys {

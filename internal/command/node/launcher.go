@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/logging"
 	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/process/memlimit"
@@ -30,14 +31,15 @@ import (
 type Launcher struct {
 	options
 	Role         Role
-	flags        *pflag.FlagSet // They write to options. A command may offer only some of them.
-	fixed        []string       // flags whose variables and keys in the file are ignored
-	hasTelemetry bool           // whether the command has set up telemetry
+	flags        *pflag.FlagSet   // They write to options. A command may offer only some of them.
+	fixed        []string         // flags whose variables and keys in the file are ignored
+	hidden       *secrets.Machine // what Run hides from jobs
+	hasTelemetry bool             // whether the command has set up telemetry
 }
 
 // newLauncher adds all flags of a node to flags.
 func newLauncher(flags *pflag.FlagSet, defaults runner.Config) *Launcher {
-	l := &Launcher{options: options{Config: defaults}, flags: flags}
+	l := &Launcher{options: options{Config: defaults}, flags: flags, hidden: newSecrets()}
 	l.addFlags(flags)
 	return l
 }
@@ -106,6 +108,10 @@ func (l *Launcher) NamesCluster() bool {
 
 // Run completes the Config, and calls run with it, which runs the node until ctx is done. The log goes to stderr.
 func (l *Launcher) Run(ctx context.Context, stderr io.Writer, run func(context.Context, runner.Config) error) error {
+	defer l.hidden.Close()
+	if err := l.beginHiding(); err != nil {
+		return err
+	}
 	reloads := newReloader(l)
 	defer reloads.close()
 	l.ShouldDrain = cli.IsTerminated

@@ -28,6 +28,7 @@ type options struct {
 	isEmpty     bool   // whether the file has no settings
 	watch       bool   // whether a change of the file causes a reload
 	watchesCode bool   // whether a change of the workers' code does
+	hidesKeys   bool   // the flag --hide-keys
 	actorNames  []string
 	poolFlags   []string
 	apps        apps
@@ -66,6 +67,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.StateDir, "state-dir", o.StateDir, "directory for this node alone, where it notes its runs and their ends, so that a restart settles them (default: notes go below ~/.local/state/tandem/nodes)")
 	flags.BoolVar(&o.Insecure, "insecure", o.Insecure, "allow --http, --ring and --direct on network addresses without keys; anyone who can connect may run and cancel everything")
 	cli.AddOtherUsers(flags)
+	flags.BoolVar(&o.hidesKeys, hideFlag, true, usageHide)
 	flags.TextVar(&o.level, "log-level", slog.LevelInfo, "lowest `level` to log: debug, info, warn or error")
 	flags.BoolVar(&o.child, "child", false, "started by tandem local")
 	_ = flags.MarkHidden("child") // It fails only if there is no such flag.

@@ -24,6 +24,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/pool/httpworker"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
+	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
@@ -171,6 +172,8 @@ type Config struct {
 	CheckCaller func(ctx context.Context) error `yaml:"-"`
 	// Grants gets the tokens of jobs. Only Calls and Owner need it.
 	Grants *grant.Table `yaml:"-"`
+	// Secrets are hidden from jobs. It may be nil.
+	Secrets *secrets.Machine `yaml:"-"`
 	// Waits lets jobs lend their seats. It may be nil.
 	Waits *lend.Table `yaml:"-"`
 	// Values passes large arguments and results on while they arrive. It may be nil.

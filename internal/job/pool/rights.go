@@ -63,6 +63,7 @@ func (c Config) Prepare() (*process.Restrictions, error) {
 	r := process.Restrictions{Inherit: c.Inherit, User: user, Tmp: c.hasTmp(), Memory: int64(c.Limits.Memory), Processes: int64(min(c.Limits.Processes, maxProcesses))}
 	// Jobs must not inherit the variables that would let them act with the login of the node's operator.
 	r.Withhold = c.withheld()
+	r.Hiding = c.hiding()
 	// Each restriction is prepared alone, so that an error can name its setting.
 	for _, setting := range []struct {
 		name    string
@@ -71,6 +72,7 @@ func (c Config) Prepare() (*process.Restrictions, error) {
 		{"inherit", process.Restrictions{Inherit: r.Inherit}.Prepare},
 		{"user", process.Restrictions{User: user}.Prepare},
 		{"user", func() error { return c.checkAccess(user) }},
+		{"--hide-keys", process.Restrictions{User: user, Hiding: r.Hiding}.Prepare}, // It may move the temporary directory.
 		{"tmp", process.Restrictions{User: user, Tmp: r.Tmp}.Prepare},
 		{"limits.memory", process.Restrictions{Memory: r.Memory}.Prepare},
 		{"limits.processes", process.Restrictions{Processes: r.Processes}.Prepare},
@@ -123,14 +125,14 @@ func (c Config) checkAccess(user *process.User) error {
 	return nil
 }
 
-// JobsCanRead reports whether the pool's jobs may read a file: their user has the permission, no sandbox in their
-// command excludes the file, and this process does not hide it from them. With an invalid user, no job runs at all.
+// JobsCanRead reports whether the pool's jobs may read a file unless it is hidden: their user has the permission, and no
+// sandbox in their command excludes the file. With an invalid user, no job runs at all.
 func (c Config) JobsCanRead(file string) bool {
 	user, err := c.user()
 	if err != nil {
 		return false
 	}
-	return user.Access(file, mayRead) == nil && process.Sees(c.Command, c.Dir, file) && !process.IsHidden(file)
+	return user.Access(file, mayRead) == nil && process.Sees(c.Command, c.Dir, file)
 }
 
 // A LimitError is the failure of a job that has exceeded one of the pool's [Limits].

@@ -167,6 +167,7 @@ func (s *Set) launch(name string, cfg pool.Config, start func(pool.Config, *slog
 	cfg.Waits = s.waits
 	cfg.Values = s.Values
 	cfg.Grants = s.Grants
+	cfg.Secrets = s.Secrets
 	cfg.Hold = s.Hold
 	begun := time.Now()
 	// Log: The workers of a pool take long to start.

@@ -15,7 +15,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/process"
-	keyfiles "github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
@@ -86,36 +85,5 @@ func (c Configs) WarnOfName(name string, log *slog.Logger) {
 	if _, ok := c[name]; ok {
 		// Log: Change the settings file.
 		log.Warn("a pool has the name of a built-in actor, so work may go to either: rename the pool, or do not run the actor", slog.String("name", name))
-	}
-}
-
-// WarnOfKeys logs a warning for each pool whose jobs can read a secret in the key directory dir, or the NATS
-// credentials file. Both paths may be empty. If the machine has failed to hide them, one warning says why.
-func (c Configs) WarnOfKeys(dir, credentials string, log *slog.Logger) {
-	var secrets []string
-	if dir != "" {
-		for _, name := range []string{keyfiles.Node, keyfiles.Registrar, keyfiles.Tokens, "tls.key"} {
-			secrets = append(secrets, filepath.Join(dir, name))
-		}
-	}
-	if credentials != "" {
-		secrets = append(secrets, credentials)
-	}
-	for _, name := range slices.Sorted(maps.Keys(c)) {
-		i := slices.IndexFunc(secrets, c[name].JobsCanRead)
-		if i < 0 {
-			continue
-		}
-		if err := process.HideFailure(); err != nil {
-			// Log: A new machine [hides its keys](security.md#keys-and-jobs) under root or systemd, and `error` says why this
-			// one cannot. Its jobs run all the same.
-			log.Warn("cannot hide the keys of this machine from its jobs", slog.Any("error", err),
-				slog.String("reason", "jobs can read "+secrets[i]+"; give each pool a user, or see \"Keys and jobs\" in docs/security.md"))
-			return
-		}
-		// Log: Whoever may use that pool may be able to take over the cluster. [Give the pool a
-		// user](pools.md#rights-of-jobs).
-		log.Warn("jobs can read the keys of this node", slog.String("pool", name),
-			slog.String("reason", "they can read "+secrets[i]+"; give the pool a user that cannot, see docs/pools.md"))
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/job/tied"
 	"github.com/tandem-actors/tandem/internal/process"
 )
@@ -38,6 +39,8 @@ const registerTimeout = 15 * time.Second
 type Set struct {
 	// Grants gets the tokens of jobs. Pools with the setting calls need it before Start.
 	Grants *grant.Table
+	// Secrets are hidden from jobs. It may be nil.
+	Secrets *secrets.Machine
 	// Declare is called when a pool begins to load, and when it is ready or has changed. It may be nil.
 	Declare func(queue.Pool)
 	// Register calls try, which registers a pool at Start, and may repeat it. If it is nil, there is one try.

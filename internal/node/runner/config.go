@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
@@ -33,6 +34,12 @@ type Config struct {
 	Toolset Toolset
 	// Insecure allows other addresses than those of the loopback interface, although there are no keys.
 	Insecure bool
+	// Secrets are hidden from jobs, together with Keys and Credentials. If nil, nothing is.
+	Secrets *secrets.Machine
+	// IsLocal says that the node is in the cluster of tandem local.
+	IsLocal bool
+	// IsServer says that the node has all keys of its cluster. It then runs no pool whose jobs could read them.
+	IsServer bool
 	// OwnerMemory limits the HTTP bodies of one owner, and separately the arguments of its runs. Zero means no limit.
 	OwnerMemory pool.Bytes
 	// AwaitsWorkers delays Ready until all workers have started, and not only the first of each pool.

@@ -133,6 +133,7 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 	n.uplink = uplink
 	n.cfg.serverURLs, n.cfg.tunnels = uplink.URLs, uplink.Tunnels
 	n.cfg.Keys = cmp.Or(uplink.Keys, n.cfg.Keys)
+	n.cfg.NoteSecrets()
 	n.moveNotes(uplink.Home, uplink.EarlierHomes)
 	unlock, err := n.openLogs()
 	if err != nil {
@@ -185,6 +186,7 @@ func (n *Node) prepareEnvironment() {
 func (n *Node) serve(ctx context.Context) error {
 	n.pools.Hold = n.cfg.Hold
 	n.pools.Values = &n.values
+	n.pools.Secrets = n.cfg.Secrets
 	defer n.serveJobs()()
 	if err := n.declareOwn(); err != nil {
 		return errors.Join(err, n.cluster.Close())
@@ -238,6 +240,13 @@ func (n *Node) serve(ctx context.Context) error {
 
 // spawn starts the actors and pools, opens the gateway, and reports that the node is ready.
 func (n *Node) spawn(ctx context.Context) error {
+	pools, err := n.admit(n.cfg.Pools)
+	if err != nil {
+		return err
+	}
+	n.mu.Lock()
+	n.workload.Pools = pools
+	n.mu.Unlock()
 	n.warnOf(n.cfg.Workload)
 	n.pools.Register = func(try func(context.Context) error) error { return register(ctx, n.cfg.JoinTimeout, n.log, try) }
 	if n.cfg.Program != nil && n.cfg.serverURLs == "" {
@@ -256,7 +265,7 @@ func (n *Node) spawn(ctx context.Context) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, StartTimeout+n.cfg.Pools.StartTimeout())
 	defer cancel()
-	if err := n.pools.Start(limited, n.cfg.Pools); err != nil {
+	if err := n.pools.Start(limited, pools); err != nil {
 		return err
 	}
 	if tools := n.cfg.Toolset; tools != nil {

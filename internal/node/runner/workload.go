@@ -23,6 +23,9 @@ type Workload struct {
 // the same, unless replace names them. If applied is false, nothing has changed. Otherwise an error means that some pool
 // may still be the old one.
 func (n *Node) UpdatePools(ctx context.Context, w Workload, replace ...string) (changes []string, applied bool, err error) {
+	if w.Pools, err = n.admit(w.Pools); err != nil {
+		return nil, false, err
+	}
 	changes, applied, err = n.pools.Update(ctx, w.Pools, replace...)
 	if !applied {
 		return nil, false, err
@@ -48,7 +51,6 @@ func (n *Node) warnOf(w Workload) {
 	for _, actor := range n.cfg.Actors {
 		w.Pools.WarnOfName(actor.Name, n.log)
 	}
-	w.Pools.WarnOfKeys(n.cfg.Keys, n.cfg.Credentials, n.log)
 }
 
 // describe tells the servers what the node runs, for their list of machines. It is repeated, so a failure does not matter.

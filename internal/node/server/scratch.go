@@ -66,6 +66,17 @@ func ScratchRootOf(name string) string {
 	return root
 }
 
+// ScratchesIn returns the directories of the copies in root, which is a [ScratchRoot] or empty.
+func ScratchesIn(root string) (dirs []string) {
+	entries, _ := os.ReadDir(root) // Jobs could not list it either.
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), scratchPrefix) {
+			dirs = append(dirs, filepath.Join(root, e.Name()))
+		}
+	}
+	return dirs
+}
+
 // A scratch is the directory of one copy.
 type scratch struct {
 	path string

@@ -97,6 +97,7 @@ func (s *Server) Configure(cfg *runner.Config) {
 	if port, lacksHost := strings.CutPrefix(cfg.Direct, ":"); lacksHost {
 		cfg.Direct = net.JoinHostPort(s.directHost(), port)
 	}
+	cfg.IsServer = true
 	cfg.HTTP = s.cfg.Gateway
 	cfg.Toolset = new(toolset.Set)
 	cfg.Standby = &s.standby

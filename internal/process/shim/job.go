@@ -29,7 +29,7 @@ const Usage = Name + " is started by programs that use Tandem, not by hand"
 
 // FullUsage is the whole message. A file with only a part of it is the shim of an earlier release, which lacks
 // features. Programs of earlier releases look for such parts, so the text may only grow at its end.
-const FullUsage = Usage + "; it holds and restricts one program at a time, until its first deadline, also a forked one, and passes on a lock, and reports its signals"
+const FullUsage = Usage + "; it holds and restricts one program at a time, until its first deadline, also a forked one, and passes on a lock, and reports its signals, and hides files"
 
 // A Job describes the program that a shim runs. The host passes it as command-line arguments.
 //
@@ -152,6 +152,8 @@ const (
 	Exceeded = 'e' // The tree has exceeded a limit and is being killed. The value is the Resource.
 	Added    = 'a' // The answer to [Add]. The value is 1, or 0 if the deadline had passed.
 	Expired  = 'd' // A deadline has passed, and the tree is being killed. The value is the low half of its ID.
+	// NotHidden is the only record of a shim that has failed to hide files, see [Hiding]. The value is the errno.
+	NotHidden = 'h'
 	// Signaled says that a signal has asked the shim itself to end before the program had ended. The tree is being
 	// killed. The record precedes Exited, and may be repeated.
 	Signaled = 'k'

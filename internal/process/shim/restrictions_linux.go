@@ -54,12 +54,13 @@ func (s *shim) forkRestricted(t *tree, job Job, attr syscall.ProcAttr) (int, err
 }
 
 // setUser makes the program run as u, or as the user of the shim if u is nil. It also drops the ambient
-// capabilities with which a host that is not root changes users, because the program would inherit them.
+// capabilities with which a host that is not root changes users and hides files, because the program would inherit them.
 func setUser(u *User, attr syscall.ProcAttr) error {
 	if u == nil {
 		for _, c := range UserCapabilities {
 			_ = prctl(ambient, ambientLower, c.Number) // It fails if the kernel has no ambient capabilities.
 		}
+		_ = prctl(ambient, ambientLower, sysAdmin)
 		return nil
 	}
 	if err := prctl(ambient, ambientClear, 0); err != nil {

@@ -39,6 +39,9 @@ func init() {
 func Main() {
 	// Programs inherit capabilities and control groups from the thread that starts them, and it gets their SIGCHLD.
 	runtime.LockOSThread()
+	if len(os.Args) > 1 && os.Args[1] == Hiding {
+		runHiding(os.Args[2:])
+	}
 	isLasting := slices.Equal(os.Args, []string{Name, Lasting})
 	job, err := parse(os.Args)
 	if err != nil && !isLasting {

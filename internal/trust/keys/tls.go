@@ -59,8 +59,21 @@ func OpenTLS(dir string) (*TLS, error) {
 			return nil, err
 		}
 	}
+	return t.withAuthorities(dir)
+}
+
+// OpenClientTLS is [OpenTLS] for a client of HTTP, which may lack the right to the certificate's key, as a job does.
+func OpenClientTLS(dir string) (*TLS, error) {
+	t, err := OpenTLS(dir)
+	if errors.Is(err, fs.ErrPermission) {
+		return new(TLS).withAuthorities(dir)
+	}
+	return t, err
+}
+
+// withAuthorities gives t the authorities in dir, if there are any.
+func (t *TLS) withAuthorities(dir string) (_ *TLS, err error) {
 	if has(dir, caFile) {
-		var err error
 		if t.roots, err = openAuthorities(dir); err != nil {
 			return nil, err
 		}
