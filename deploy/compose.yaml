@@ -3,7 +3,8 @@
 #   docker compose -f deploy/compose.yaml run --rm keys
 #   docker compose -f deploy/compose.yaml up
 #
-# The dashboard is at http://127.0.0.1:8400, and the gateways of the nodes are at ports 8080 to 8082.
+# The dashboard is at https://127.0.0.1:8400, and the gateways of the nodes are at ports 8080 to 8082.
+# Their certificate authority is /keys/ca.crt in the containers.
 name: tandem
 
 x-tandem: &tandem
@@ -36,7 +37,7 @@ services:
       - --gossip=:7946
       - --ring=:7947
       - --state-dir=/state
-      - --dashboard-url=http://127.0.0.1:8400
+      - --dashboard-url=https://127.0.0.1:8400
     volumes: ["keys:/keys", "state:/state"]
     ports: ["127.0.0.1:8400:8400"]
     healthcheck: {test: [CMD, registrar, status, --require-fresh], interval: 2s, retries: 15} # A full disk does not fail it.

@@ -48,7 +48,7 @@ func startKeyed(t *testing.T, prefix []string, settings string) *keyedCluster {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	s := &keyedCluster{dir: dir, tmp: filepath.Join(dir, "tmp")}
-	script := `chmod 755 . "$0" && mkdir -m 1777 tmp && printf %s "$1" >node.yaml && "$0/registrar" keys new keys`
+	script := `chmod 755 . "$0" && mkdir -m 1777 tmp && printf %s "$1" >node.yaml && "$0/registrar" keys new keys && rm keys/ca.*`
 	if len(prefix) > 0 { // As in a pod, the node reads its keys through a supplementary group.
 		script += " && chgrp -R 60701 keys && chmod -R g+rX keys"
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/base/usertext"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 )
 
 // This file parses the address of a server: host:port, and then the path if a proxy serves it below one.
@@ -41,7 +42,7 @@ func ParseAddresses(text string) ([]string, error) {
 		host, port = strings.Trim(text, "[]"), httpsPort
 	}
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || !IsHost(host) {
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || !issuer.IsHost(host) {
 		return nil, errors.New("the address of the server is neither HOST nor HOST:PORT") // It may be a token, so it is not quoted.
 	}
 	addr, usual := net.JoinHostPort(host, port), net.JoinHostPort(host, strconv.Itoa(DefaultPort))
@@ -62,7 +63,7 @@ func ParseFront(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if last := addrs[len(addrs)-1]; !IsHost(last) {
+	if last := addrs[len(addrs)-1]; !issuer.IsHost(last) {
 		return last, nil
 	}
 	return addrs[0], nil

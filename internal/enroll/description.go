@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 )
 
 const (
@@ -29,7 +30,7 @@ type Description struct {
 // Describe returns the description of a node on this machine that has the directory keys, without its pools and cordon.
 func Describe(keys, boot string, isTunneled bool) Description {
 	d := Description{KeyHash: HashIn(keys), Boot: boot, IsTunneled: isTunneled}
-	if own := OwnAddresses(); len(own) > 0 {
+	if own := issuer.OwnAddresses(); len(own) > 0 {
 		d.Address = own[0].String()
 	}
 	return d

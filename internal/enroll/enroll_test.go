@@ -19,6 +19,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -103,7 +104,7 @@ func TestEnroll_E1_sendsNoTokenToAFalseServer(t *testing.T) {
 	// The second one also shows the certificate of the true authority, which is no secret.
 	own := must(readFile(other.State.dir, certFile, parseCertificate))
 	for _, chain := range []string{other.State.Authority(), genuine.State.Authority()} {
-		if err := writeFile(other.State.dir, certFile, append(encodeCertificate(own.Raw), chain...)); err != nil {
+		if err := writeFile(other.State.dir, certFile, append(issuer.Encode(own.Raw), chain...)); err != nil {
 			t.Fatal(err)
 		}
 		var requests atomic.Int32
@@ -234,14 +235,14 @@ func TestState_E6_renewsTheCertificate(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, "a", nil).State
 	roots := x509.NewCertPool()
-	roots.AddCert(s.authority.cert)
+	roots.AddCert(s.authority.Cert)
 	now := time.Now()
 	for _, step := range []struct {
 		after     time.Duration
 		host      string
 		isRenewed bool
 	}{
-		{certLife - renewBefore - time.Hour, "127.0.0.1", false},
+		{issuer.Life - renewBefore - time.Hour, "127.0.0.1", false},
 		{2 * time.Hour, "127.0.0.1", true},
 		{0, "a.example", true},
 		{0, "a.example", false},
@@ -271,7 +272,7 @@ func TestEnroll_E6_addsTheNameThatAClientUses(t *testing.T) {
 	trust := must(keys.OpenTLS(f.State.dir)).Client()
 	trust.ServerName = "a.example"
 	_ = must(tls.Dial("tcp", f.client.Addr, trust)).Close()
-	must(f.State.Renew("127.0.0.1", time.Now().Add(certLife)))
+	must(f.State.Renew("127.0.0.1", time.Now().Add(issuer.Life)))
 	cert := must(readFile(f.State.dir, certFile, parseCertificate))
 	if cert.VerifyHostname("a.example") != nil || cert.VerifyHostname("stranger.example") == nil {
 		t.Errorf("the next certificate is for %v", cert.DNSNames)

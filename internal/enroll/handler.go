@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
 )
@@ -267,7 +268,7 @@ func (s *State) addAllKeys(g *Grant) (err error) {
 
 // certify returns when all ports of the server show a certificate for host (E6).
 func (s *Service) certify(host string) error {
-	if !IsHost(host) {
+	if !issuer.IsHost(host) {
 		return webcore.Problemf(http.StatusBadRequest, "host", "%.64q is neither the name nor the address of a machine", host)
 	}
 	if err := s.State.addName(host); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 )
 
 // errNotServing is what a server answers until it has started.
@@ -23,7 +24,7 @@ func errNotServing() *webcore.Problem {
 // It talks only to clients that accept any certificate. To all others the server seems to be down, so they try again.
 // If they saw the certificate, they would take it for a server of another cluster, and might give up.
 func serveKeyless(l net.Listener, h http.HandlerFunc) (stop func(), err error) {
-	cert, key, err := newAuthority()
+	cert, key, err := issuer.NewAuthority()
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
-	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -34,14 +32,7 @@ func (s *State) Renew(host string, now time.Time) (isRenewed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	hosts = append(hosts, host, "localhost", "127.0.0.1", "::1")
-	if name, err := os.Hostname(); err == nil {
-		hosts = append(hosts, name)
-	}
-	for _, ip := range OwnAddresses() {
-		hosts = append(hosts, ip.String())
-	}
-	hosts = slices.DeleteFunc(hosts, func(host string) bool { return !IsHost(host) })
+	hosts = issuer.Hosts(append(hosts, host)...)
 	present, err := s.ownCertificate()
 	if err != nil {
 		return false, err
@@ -50,7 +41,7 @@ func (s *State) Renew(host string, now time.Time) (isRenewed bool, err error) {
 	if err != nil || isCurrent(present, hosts, now) && isKeyOf(present, key) {
 		return false, err
 	}
-	cert, err := s.authority.issue(key.Public(), hosts, now)
+	cert, err := s.authority.Issue(key.Public(), hosts, now)
 	if err != nil {
 		return false, err
 	}
@@ -65,7 +56,7 @@ func (s *State) ownCertificate() (*x509.Certificate, error) {
 		return nil, nil
 	}
 	cert := firstCertificate(data)
-	if cert == nil || cert.CheckSignatureFrom(s.authority.cert) == nil {
+	if cert == nil || cert.CheckSignatureFrom(s.authority.Cert) == nil {
 		return cert, err
 	}
 	return nil, &keys.Error{
@@ -78,18 +69,18 @@ func (s *State) ownCertificate() (*x509.Certificate, error) {
 // ownKey returns the key of the server's certificate, and makes one if that is missing. The key stays, so that a
 // renewal changes one file, and all at once.
 func (s *State) ownKey() (crypto.Signer, error) {
-	key, err := readFile(s.dir, keyFile, parseKey)
+	key, err := readFile(s.dir, keyFile, issuer.ParseKey)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return key, err
 	}
-	text, err := newKey()
+	text, err := issuer.NewKey()
 	if err != nil {
 		return nil, err
 	}
 	if err := writeFile(s.dir, keyFile, text); err != nil {
 		return nil, err
 	}
-	return parseKey(text)
+	return issuer.ParseKey(text)
 }
 
 // names returns the names that were added.
@@ -119,20 +110,4 @@ func (s *State) addName(host string) error {
 		return fmt.Errorf("the server has %d names already; remove some from the file %s in its directory of keys", maxNames, namesFile)
 	}
 	return writeFile(s.dir, namesFile, []byte(strings.Join(append(names, host), "\n")+"\n"))
-}
-
-// OwnAddresses returns the addresses at which other machines may reach this one. Those of IPv4 come first.
-func OwnAddresses() (all []netip.Addr) {
-	interfaces, _ := net.Interfaces() // After an error, the machine has only its name.
-	for _, i := range interfaces {
-		addrs, _ := i.Addrs()
-		for _, addr := range addrs {
-			prefix, err := netip.ParsePrefix(addr.String())
-			if err == nil && i.Flags&net.FlagUp != 0 && prefix.Addr().IsGlobalUnicast() {
-				all = append(all, prefix.Addr())
-			}
-		}
-	}
-	slices.SortStableFunc(all, func(a, b netip.Addr) int { return a.BitLen() - b.BitLen() })
-	return all
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/link/tunnel"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 )
 
 // This file finds the way to a server, and to its NATS (E7).
@@ -35,7 +36,7 @@ const (
 
 // ClientAt returns the client of a person or a machine for one of the results of [ParseAddresses].
 func ClientAt(addr string, pin Pin) Client {
-	c := Client{Addr: addr, Pin: pin, MayBeFronted: true, isGuess: IsHost(addr)}
+	c := Client{Addr: addr, Pin: pin, MayBeFronted: true, isGuess: issuer.IsHost(addr)}
 	if c.isGuess {
 		c.Addr = net.JoinHostPort(addr, httpsPort)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/usertext"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -69,7 +70,7 @@ func readSeed(seed string) (*Grant, *x509.Certificate, error) {
 		return nil, nil, &keys.Error{Path: filepath.Join(seed, caKeyFile), Err: err, Hint: hintSeed}
 	}
 	return &Grant{
-		Info:    Info{Authority: string(encodeCertificate(pair.Leaf.Raw))},
+		Info:    Info{Authority: string(issuer.Encode(pair.Leaf.Raw))},
 		NodeKey: files[keys.Node], RegistrarKey: files[keys.Registrar], Ledger: &Ledger{Version: formatVersion},
 		AuthorityKey: string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})),
 	}, pair.Leaf, nil

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -20,11 +21,11 @@ import (
 func newSeed(t *testing.T, token string) string {
 	t.Helper()
 	seed := t.TempDir()
-	cert, key, err := newAuthority()
+	cert, key, err := issuer.NewAuthority()
 	if err = errors.Join(err, keys.Create(seed)); err != nil {
 		t.Fatal(err)
 	}
-	der := must(x509.MarshalECPrivateKey(must(parseKey(key)).(*ecdsa.PrivateKey)))
+	der := must(x509.MarshalECPrivateKey(must(issuer.ParseKey(key)).(*ecdsa.PrivateKey)))
 	key = pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})
 	if err := writeFiles(seed, map[string]string{caFile: string(cert), caKeyFile: string(key), keys.Tokens: "call " + token}); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -143,7 +144,7 @@ func (s *State) storing(change func(*Ledger) error) func(*Ledger) error {
 // shareName makes the certificates of all copies valid for host, unless that is an address of this one.
 func (s *State) shareName(host string) error {
 	ip, _ := netip.ParseAddr(host) // A name yields none of the addresses.
-	isOwn := host == HostName() || slices.Contains(OwnAddresses(), ip)
+	isOwn := host == HostName() || slices.Contains(issuer.OwnAddresses(), ip)
 	names, err := s.names()
 	if err != nil || isOwn || slices.Contains(names, host) {
 		return err

@@ -17,13 +17,14 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // A State is the directory of keys of a server. The server and commands may use it at the same time.
 type State struct {
 	dir       string
-	authority authority
+	authority issuer.Authority
 
 	registrarKeys, nodeKeys *keys.Keyring
 
@@ -46,10 +47,10 @@ func Open(stateDir string) (s *State, err error) {
 	if err := checkKeys(s.dir, ledgerFile, "a server"); err != nil {
 		return nil, err
 	}
-	if s.authority.cert, err = readFile(s.dir, caFile, parseCertificate); err != nil {
+	if s.authority.Cert, err = readFile(s.dir, caFile, parseCertificate); err != nil {
 		return nil, err
 	}
-	if s.authority.key, err = readFile(s.dir, caKeyFile, parseKey); err != nil {
+	if s.authority.Key, err = readFile(s.dir, caKeyFile, issuer.ParseKey); err != nil {
 		return nil, err
 	}
 	if s.registrarKeys, err = keys.OpenKeyring(s.dir, keys.Registrar); err != nil {
@@ -71,7 +72,7 @@ func Create(stateDir string, grant *Grant) (*State, error) {
 		if err := keys.Create(dir); err != nil {
 			return err
 		}
-		key, err := newKey()
+		key, err := issuer.NewKey()
 		if err != nil {
 			return err
 		}
@@ -79,12 +80,9 @@ func Create(stateDir string, grant *Grant) (*State, error) {
 		// That replaces the token in plain text, which no ledger would know. The file must have at least one.
 		files[keys.Tokens] = "# The server adds and removes tokens here. Nobody has the first.\nobserve sha256:" + hashOf(rand.Text()) + "\n"
 		if grant == nil {
-			cert, key, err := newAuthority()
-			files[caFile] = string(cert)
-			files[caKeyFile] = string(key)
 			files[ownersFile] = defaultOwners
 			files[ledgerFile] = string(encodeJSON(Ledger{Version: formatVersion, Owners: OwnerList{Lines: files[ownersFile]}}))
-			return errors.Join(err, writeFiles(dir, files))
+			return errors.Join(keys.AddAuthority(dir), writeFiles(dir, files))
 		}
 		files[caFile] = grant.Authority
 		files[caKeyFile] = grant.AuthorityKey
@@ -103,10 +101,10 @@ func Create(stateDir string, grant *Grant) (*State, error) {
 }
 
 // Pin returns the pin of the cluster.
-func (s *State) Pin() Pin { return pinOf(s.authority.cert) }
+func (s *State) Pin() Pin { return pinOf(s.authority.Cert) }
 
 // Authority returns the certificate of the cluster's authority, in PEM.
-func (s *State) Authority() string { return string(encodeCertificate(s.authority.cert.Raw)) }
+func (s *State) Authority() string { return string(issuer.Encode(s.authority.Cert.Raw)) }
 
 // ErrNeverReady says that a server has no address yet.
 var ErrNeverReady = errors.New("the server has never been ready")

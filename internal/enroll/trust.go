@@ -3,6 +3,8 @@ package enroll
 import (
 	"crypto/tls"
 	"crypto/x509"
+
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 )
 
 // This file decides whether a client may talk to a server (E1).
@@ -43,11 +45,11 @@ func (c Client) tlsConfig() *tls.Config {
 // what a server behind a proxy has said.
 func (c Client) authorityOf(chain []*x509.Certificate, info *Info) (authority string, isFronted bool, err error) {
 	if cert := c.Pin.IssuerOf(chain); cert != nil {
-		return string(encodeCertificate(cert.Raw)), false, nil
+		return string(issuer.Encode(cert.Raw)), false, nil
 	}
 	cert, err := parseCertificate([]byte(info.Authority))
 	if err != nil || pinOf(cert) != c.Pin {
 		return "", true, ErrFalseServer
 	}
-	return string(encodeCertificate(cert.Raw)), true, nil
+	return string(issuer.Encode(cert.Raw)), true, nil
 }

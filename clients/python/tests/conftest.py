@@ -56,6 +56,8 @@ class Cluster:
         self.env.pop("TANDEM_GATEWAY", None)  # That of shop_cluster.
         self.env["XDG_CONFIG_HOME"] = str(directory / "config")
         self.run("registrar", "keys", "new", "keys")
+        for name in "ca.crt", "ca.key":  # The relay, and the tests with a TLS of their own, need plain HTTP.
+            (directory / "keys" / name).unlink()
         self.token = self.run("registrar", "keys", "token", "keys", "alice", "--scope", "call").split()[-1]
         service = self.run("registrar", "keys", "token", "keys", "service", "--scope", "call").split()[-1]
         (directory / "service.token").write_text(service + "\r\n")

@@ -132,6 +132,9 @@ type Client interface {
 // Equip configures c with the token and the certificate authorities in dir.
 func Equip(c Client, dir string) error { return (&Bearer{keys: &dir}).Equip(c) }
 
+// HasOwnAuthority reports whether the keys are those of a cluster whose servers have TLS by themselves.
+func (b *Bearer) HasOwnAuthority() bool { return keys.OwnAuthority(*b.keys) != nil }
+
 // Equip configures c with the token and the certificate authorities that the flags select. Without any, it trusts
 // the one whose pin the token has, and those of the system.
 func (b *Bearer) Equip(c Client) error {

@@ -148,6 +148,9 @@ func (l *local) banner(ready daemon.Ready, registrar *process.Reexec, nodes []*p
 // command kills the given node, whose process is pid.
 func (l *local) nextSteps(ready daemon.Ready, gateway string, pid int, node string) string {
 	keys, token := showKeys(l.keys)
+	if _, err := os.Stat(filepath.Join(l.keys, "ca.crt")); err == nil && strings.HasPrefix(gateway, "https://") {
+		token = `--cacert "$TANDEM_KEYS/ca.crt" ` + token
+	}
 	exports := fmt.Sprintf("  export REGISTRAR_ADDR=%s\n  export GATEWAY=%s\n  export TANDEM_GATEWAY=%s\n  export TANDEM_CLUSTER=%s\n%s", ready.HTTPURL, gateway, gateway, ready.NATSURL, keys)
 	if l.realm != identity.DefaultRealm { // Nodes and Go programs read it.
 		exports += "  export TANDEM_REALM=" + cli.Quote(l.realm) + "\n"

@@ -26,6 +26,8 @@ small files. Every process reads them with --keys DIR or $TANDEM_KEYS:
   registrar  lets a registrar into the cluster; only registrars have it
   tokens     access by HTTP: each line has scopes with commas between them, then a
              space and a token or its hash; see "tandem keys token"
+  ca.crt     the cluster's certificate authority; every process needs it for TLS
+  ca.key     its key, with which registrars and gateways issue their own certificates
 
 Keys are replaced in three steps, while the cluster runs. After each step, copy
 the files to all processes and wait 15 seconds. Processes notice new files by
@@ -43,14 +45,21 @@ of this. So it does for copies without state: DIR is then the path in the line
   kubectl create secret generic tandem-keys --from-file keys`,
 	}
 	cmd.AddCommand(
-		keysStep("new", "Create a directory of keys", keys.Create,
-			`Give every process --keys DIR, or a copy of it; nodes need only the files node and tokens.
-Clients use the token in it. In Kubernetes: kubectl create secret generic tandem-keys --from-file DIR`),
+		keysStep("new", "Create a directory of keys", createKeys,
+			`Give every process --keys DIR, or a copy of it; only registrars need the file registrar.
+Clients use https, ca.crt and the token in it. In Kubernetes: kubectl create secret generic tandem-keys --from-file DIR`),
 		showKeysCommand(),
 		rotate,
 		tokenCommand(),
 	)
 	return cmd
+}
+
+func createKeys(dir string) error {
+	if err := keys.Create(dir); err != nil {
+		return err
+	}
+	return keys.AddAuthority(dir)
 }
 
 // keysCommand returns keys with a command for each step of a rotation.

@@ -210,7 +210,7 @@ func (a *asker) checkAll(ctx context.Context) (checkResult, error) {
 	defer stop()
 	list := &checklist{unanswered: len(a.addrs), named: naming.Done(), allNamed: stop, items: make(map[identity.UUID]*checkItem)}
 	var wg sync.WaitGroup
-	for i, addr := range a.addrs {
+	for i, addr := range asking.Resolve(a.addrs, a.bearer) {
 		wg.Go(func() { c.Registrars[i], others[i], errs[i] = a.checkOne(ctx, addr, list) })
 	}
 	wg.Wait()

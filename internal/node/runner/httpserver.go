@@ -102,7 +102,7 @@ func (c *Config) openKeys() (*keys.TokenSet, *tls.Config, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	encrypted, err := keys.OpenTLS(c.Keys)
+	encrypted, err := keys.OpenServerTLS(c.Keys)
 	if err != nil {
 		return nil, nil, err
 	}

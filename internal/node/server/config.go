@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
@@ -104,13 +105,13 @@ func (c *Config) Complete() (err error) {
 			return err
 		}
 	}
-	if host, _, _ := net.SplitHostPort(r.HTTP); r.Advertise == "" && enroll.IsHost(host) { // CheckBind has seen the port.
+	if host, _, _ := net.SplitHostPort(r.HTTP); r.Advertise == "" && issuer.IsHost(host) { // CheckBind has seen the port.
 		r.Advertise = host
 	}
 	if r.Advertise == "" {
-		r.Advertise = defaultHost(previous.Host, enroll.OwnAddresses())
+		r.Advertise = defaultHost(previous.Host, issuer.OwnAddresses())
 	}
-	if !enroll.IsHost(r.Advertise) {
+	if !issuer.IsHost(r.Advertise) {
 		return usererr.Errorf(usererr.Usage, "give it without a port, like a.example or 10.0.0.1", "--advertise %q: not the name or address of a machine", r.Advertise)
 	}
 	if r.Voters < 0 || r.Voters > lease.MaxVoters {

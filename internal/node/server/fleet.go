@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/tandem-actors/tandem/internal/enroll"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
@@ -53,14 +54,14 @@ func (c *Config) completeFleet() error {
 		return usererr.Errorf(usererr.Usage, "give all copies the same one in $TANDEM_SECRET; "+secret.Hint, "--peers needs a secret")
 	case f.Peers != "" && c.Registrar.Voters == 0:
 		return usererr.Errorf(usererr.Usage, "give all servers the same keys, and their number", "with --keys-from, --peers needs --voters")
-	case f.Peers != "" && !enroll.IsHost(f.Peers):
+	case f.Peers != "" && !issuer.IsHost(f.Peers):
 		return usererr.Errorf(usererr.Usage, "give it without a port, like servers.example", "--peers %q: not a name", f.Peers)
 	}
 	if f.Front != "" && !c.HasOnePort {
 		return usererr.Errorf(usererr.Usage, "leave out --one-port=false", "--front needs the one port")
 	}
 	for _, name := range f.Names {
-		if !enroll.IsHost(name) {
+		if !issuer.IsHost(name) {
 			return usererr.Errorf(usererr.Usage, "give names without ports or wildcards, like a.example", "--certificate-names %q: not a name or an address", name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/joiner"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 )
 
 // listenersOn counts the sockets with which this process listens on host.
@@ -29,7 +30,7 @@ func listenersOn(host netip.Addr) (count int) {
 }
 
 func TestGoNode_listensWhereItReachesTheServer(t *testing.T) {
-	own := enroll.OwnAddresses()
+	own := issuer.OwnAddresses()
 	if len(own) == 0 || !own[0].Is4() {
 		t.Skip("this machine has no IPv4 address besides those of the loopback interface")
 	}

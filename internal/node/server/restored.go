@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
@@ -153,7 +154,7 @@ func (s *Server) claimCopy(ctx context.Context, state *enroll.State, isRestored 
 // because flags are copied, too.
 func (s *Server) hasAddressOf(ctx context.Context, listed enroll.Server) bool {
 	bound, _, _ := net.SplitHostPort(s.cfg.Registrar.HTTP) // The flag was checked.
-	isHostGiven := s.cfg.given.host != "" || enroll.IsHost(bound)
+	isHostGiven := s.cfg.given.host != "" || issuer.IsHost(bound)
 	if listed.API != portOf(s.cfg.Registrar.HTTP) || isHostGiven && listed.Host != s.cfg.Registrar.Advertise {
 		return false
 	}
@@ -161,7 +162,7 @@ func (s *Server) hasAddressOf(ctx context.Context, listed enroll.Server) bool {
 	defer stop()
 	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", listed.Host) // An unknown name is not that of this machine.
 	return slices.ContainsFunc(ips, func(ip netip.Addr) bool {
-		return ip.IsLoopback() || slices.Contains(enroll.OwnAddresses(), ip.Unmap())
+		return ip.IsLoopback() || slices.Contains(issuer.OwnAddresses(), ip.Unmap())
 	})
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/node/toolset"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/trust/issuer"
 )
 
 // A Server is one start of a server.
@@ -111,7 +112,7 @@ func (s *Server) Configure(cfg *runner.Config) {
 // directHost returns the address at which the node accepts direct connections. The node both listens there and tells it
 // to its peers, so the advertised one will do only if this machine has it.
 func (s *Server) directHost() string {
-	own := enroll.OwnAddresses()
+	own := issuer.OwnAddresses()
 	if slices.ContainsFunc(own, func(ip netip.Addr) bool { return ip.String() == s.cfg.Registrar.Advertise }) {
 		return s.cfg.Registrar.Advertise
 	}

@@ -48,7 +48,7 @@ func openKeys(dir, realm string) (*credentials, error) {
 	if c.tokens, err = keys.OpenTokens(dir); err != nil {
 		return nil, err
 	}
-	c.tls, err = keys.OpenTLS(dir)
+	c.tls, err = keys.OpenServerTLS(dir)
 	return c, err
 }
 

@@ -91,7 +91,7 @@ func (t *TLS) Web(b *Brought) *tls.Config {
 		if brought.Leaf.VerifyHostname(hostIn(hello)) == nil && !t.isAskedFor(hello) {
 			return brought, nil
 		}
-		return t.Certificate(), nil
+		return t.certificateFor(hello)
 	}
 	return c
 }

@@ -7,7 +7,8 @@
 //	tokens     who may do what by HTTP: scopes and a token or its hash on each line, see [AddToken]
 //
 // If it also holds tls.crt and tls.key, the process answers over TLS, and if it holds
-// ca.crt, that says whom it trusts.
+// ca.crt, that says whom it trusts. With ca.key in place of the first two, a server
+// issues its own certificate; see [OpenServerTLS].
 //
 // The files node and registrar are keyrings: 32 bytes in base64 on each line. The first key is
 // used, and both are taken, so that a key is replaced without a moment in which

@@ -38,7 +38,7 @@ func (t *TLS) Expiring() *x509.Certificate {
 	byEnd := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 	var ends []*x509.Certificate // The first certificate to expire in each chain. One valid chain is enough.
 	switch {
-	case t.cert != nil:
+	case t.Certificate() != nil:
 		own := t.chain()
 		chains, err := verify(own, t.pool(0))
 		if err != nil {

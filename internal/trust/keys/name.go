@@ -43,6 +43,9 @@ func (t NewToken) Add(dir string) (token string, err error) {
 	if err != nil {
 		return "", err
 	}
+	if cert := OwnAuthority(dir); cert != nil { // So its client needs no ca.crt.
+		token += "." + string(PinOf(cert))
+	}
 	text, err := t.lines(sha256.Sum256([]byte(token)))
 	if err != nil {
 		return "", err

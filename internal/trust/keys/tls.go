@@ -23,8 +23,9 @@ const (
 // A TLS is what a directory of keys has for encrypted connections. It follows changes of the files.
 // The zero TLS has none.
 type TLS struct {
-	cert  *file[*tls.Certificate] // nil if this process has no certificate
-	roots *file[[]authority]      // nil for the system's roots
+	cert   *file[*tls.Certificate] // nil without tls.crt
+	issued *issued                 // nil unless it issues its own
+	roots  *file[[]authority]      // nil for the system's roots
 }
 
 // OpenTLS reads the files for TLS in dir. Each of them may be missing, except that a certificate
@@ -89,16 +90,24 @@ func has(dir, name string) bool {
 // Server returns the TLS configuration for servers, or nil if this process has no certificate. New connections use
 // a renewed certificate without a restart.
 func (t *TLS) Server() *tls.Config {
-	if t.cert == nil {
+	if t.cert == nil && t.issued == nil {
 		return nil
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return t.Certificate(), nil
-	}}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: t.certificateFor}
+}
+
+func (t *TLS) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if t.issued != nil {
+		return t.issued.forHost(hostIn(hello))
+	}
+	return t.Certificate(), nil
 }
 
 // Certificate returns the current certificate of this process, or nil if it has none.
 func (t *TLS) Certificate() *tls.Certificate {
+	if t.issued != nil {
+		return t.issued.current()
+	}
 	if t.cert == nil {
 		return nil
 	}

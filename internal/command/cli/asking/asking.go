@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,12 +40,20 @@ func AddAddress(cmd *cobra.Command, addrs *[]string, timeout *time.Duration, sta
 	cmd.Flags().DurationVar(timeout, "timeout", standard, "how long to wait for an answer")
 }
 
+// Resolve returns addrs, or the default address with https if the keys of bearer give the registrar TLS.
+func Resolve(addrs []string, bearer *cli.Bearer) []string {
+	if slices.Equal(addrs, []string{DefaultAddr}) && bearer.HasOwnAuthority() {
+		return []string{strings.Replace(DefaultAddr, "http:", "https:", 1)}
+	}
+	return addrs
+}
+
 // Client returns a client for the registrars at addrs, or a usage error if a flag is invalid.
 func Client(addrs []string, timeout time.Duration, bearer *cli.Bearer) (*httpapi.Client, error) {
 	if timeout <= 0 {
 		return nil, cli.Errorf(cli.Usage, "give a duration, like 500ms or 10s", "--timeout %v: not positive", timeout)
 	}
-	c, err := httpapi.NewClient(addrs...)
+	c, err := httpapi.NewClient(Resolve(addrs, bearer)...)
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "give --registrar or $REGISTRAR_ADDR a URL like "+DefaultAddr, "%w", err)
 	}
