@@ -48,7 +48,7 @@ func jobLogin(cfg Config) (_ logins.Cluster, ok bool) {
 	job := logins.Cluster{Gateway: os.Getenv(grant.EnvGateway), Token: os.Getenv(grant.EnvToken)}
 	other := cfg.URL + cfg.Token
 	if use := usertext.Env("TANDEM_USE"); use != "job" {
-		other += use + usertext.Env("TANDEM_GATEWAY") + usertext.Env("TANDEM_TOKEN") + usertext.Env("TANDEM_TOKEN_FILE")
+		other += use + usertext.Env("TANDEM_GATEWAY") + os.Getenv("TANDEM_TOKEN") + usertext.Env("TANDEM_TOKEN_FILE")
 	}
 	return job, job.Gateway != "" && job.Token != "" && other == ""
 }

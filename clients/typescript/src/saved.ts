@@ -1,7 +1,7 @@
 // Finds a cluster in the files that `tandem local` and `tandem login` write. They have tokens: no error quotes them.
 
 import { Learned } from "./learned.js";
-import { builtin, clean, decodeFile, hasBuiltins, isBrowser, variable } from "./platform.js";
+import { builtin, clean, decodeFile, hasBuiltins, isBrowser, rawVariable, variable } from "./platform.js";
 
 /** The gateway of a client. */
 export interface Choice {
@@ -77,7 +77,7 @@ export function choose(url: string | URL | undefined, use: string | undefined, h
 function withoutLogin(hasToken: boolean): Choice {
   const running = local();
   if (running && !running.saved?.hasKeys) return running;
-  if (!hasToken && !["TANDEM_TOKEN", "TANDEM_TOKEN_FILE"].some(variable)) {
+  if (!hasToken && !["TANDEM_TOKEN", "TANDEM_TOKEN_FILE"].some(rawVariable)) {
     throw new TypeError("a job does not act with a login that is saved on its machine: name the actors that the job " +
       "calls in the setting calls of its pool, or give the pool a TANDEM_TOKEN in env");
   }
@@ -89,7 +89,7 @@ function withoutLogin(hasToken: boolean): Choice {
 /** Reports whether a variable takes the place of the gateway for jobs. */
 function overridesJob(): boolean {
   if (variable("TANDEM_USE") === jobName) return false;
-  return ["TANDEM_GATEWAY", "GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE", "TANDEM_USE"].some(variable);
+  return ["TANDEM_GATEWAY", "GATEWAY", "TANDEM_TOKEN", "TANDEM_TOKEN_FILE", "TANDEM_USE"].some(rawVariable);
 }
 
 /** Reports whether a variable names a cluster. */

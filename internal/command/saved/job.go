@@ -37,7 +37,7 @@ func (c *choice) withoutLogin(cmd *cobra.Command) (choice, error) {
 	if c.name == "" || c.name == logins.LocalName && c.Keys == "" {
 		return *c, nil
 	}
-	hasToken := cmd.Flags().Changed("token-file") || usertext.Env("TANDEM_TOKEN") != "" || usertext.Env("TANDEM_TOKEN_FILE") != ""
+	hasToken := cmd.Flags().Changed("token-file") || os.Getenv("TANDEM_TOKEN") != "" || usertext.Env("TANDEM_TOKEN_FILE") != ""
 	if !hasToken && !hasKeys(cmd) {
 		return choice{}, cli.Errorf(cli.Permission, hintCalls, "a job does not act with a login that is saved on its machine")
 	}
@@ -50,7 +50,7 @@ func (c *choice) withoutLogin(cmd *cobra.Command) (choice, error) {
 // prefersJob reports whether cmd runs in a pool with the setting calls, and has not been given another gateway or token.
 // Variables that name a cluster to join or a registrar do not count, because a job inherits those of its node.
 func prefersJob(cmd *cobra.Command) bool {
-	isSet := func(variable string) bool { return usertext.Env(variable) != "" }
+	isSet := func(variable string) bool { return os.Getenv(variable) != "" } // Even a blank token declines the rights of the job.
 	flags := cmd.Flags()
 	switch {
 	case !isSet(grant.EnvGateway) || slices.ContainsFunc(clusterFlags, flags.Changed):

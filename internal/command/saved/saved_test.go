@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -46,7 +47,7 @@ func (*spy) Hosts() []string          { return nil }
 func run(t *testing.T, args string) string {
 	t.Helper()
 	ask := &cobra.Command{Use: "ask"}
-	gateway := ask.Flags().String("gateway", os.Getenv("TANDEM_GATEWAY"), "")
+	gateway := ask.Flags().String("gateway", usertext.Env("TANDEM_GATEWAY"), "")
 	join := ask.Flags().String("join", "", "")
 	bearer := cli.AddToken(ask)
 	ask.RunE = func(*cobra.Command, []string) error {

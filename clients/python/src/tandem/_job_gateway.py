@@ -23,7 +23,7 @@ def job_gateway_url(url: str | None, token: str | None, use: str | None) -> str 
         return None
     if use == JOB and token is not None:
         raise ValueError('pass token= or use="job", not both')
-    is_implied = variable("TANDEM_USE") == JOB or not any(variable(name) for name in _OVERRIDES)
+    is_implied = variable("TANDEM_USE") == JOB or not any(os.environ.get(name) for name in _OVERRIDES)
     return found if use == JOB or (not use and token is None and is_implied) else None
 
 
