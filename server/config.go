@@ -168,9 +168,10 @@ func (c *Config) clean() {
 	if usertext.Clean(c.secretAsGiven) != c.Secret { // The program has set it.
 		c.secretAsGiven = c.Secret
 	}
-	for _, text := range []*string{&c.Listen, &c.Advertise, &c.Join, &c.Token, &c.Secret, &c.Peers, &c.Database} {
-		*text = usertext.Clean(*text)
+	for _, text := range []*string{&c.Listen, &c.Advertise, &c.Join, &c.Token, &c.Peers, &c.Database} {
+		*text = cmp.Or(usertext.Clean(*text), *text) // A blank one is a mistake, and asks for no default.
 	}
+	c.Secret = usertext.Clean(c.Secret)
 }
 
 // isStateless reports whether c is that of a copy without state.

@@ -58,7 +58,7 @@ func Parse(text string) (Set, error) {
 			return nil, fmt.Errorf("%w: commas and spaces separate several secrets, and number %d %s", ErrWeak, i+1, why)
 		}
 	}
-	if len(texts) == 0 && usertext.Clean(text) != "" {
+	if len(texts) == 0 && strings.TrimSpace(text) != "" {
 		return nil, fmt.Errorf("%w: it has only commas or quotes", ErrWeak)
 	}
 	if len(texts) > maxSecrets {

@@ -90,7 +90,7 @@ func FuzzParse_takesNoShortSecret(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		set, err := Parse(text)
-		isIgnored := err == nil && len(set) == 0 && usertext.Clean(text) != ""
+		isIgnored := err == nil && len(set) == 0 && strings.TrimSpace(text) != ""
 		if isIgnored || len(set) > min(maxSecrets, len(usertext.Decode([]byte(text)))/minLength) {
 			t.Errorf("%q has %d secrets", text, len(set))
 		}
