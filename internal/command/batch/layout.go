@@ -198,7 +198,7 @@ func evenLayout(all []layout) (layout, error) {
 	var even []layout
 	for _, l := range all {
 		isRepeat := len(even) > 0 && even[0].splitter.sep == l.splitter.sep
-		isText := l.splitter.sep == "|" && len(even) > 0
+		isText := l.splitter.sep == "|" && (len(even) > 0 || mayBeOneColumn)
 		dropsJobs := mayBeOneColumn && l.top > 0 && !l.Format.Header
 		if isOut := isRepeat || isText || dropsJobs; !isOut && l.width() >= max(2, needed) {
 			even = append(even, l)

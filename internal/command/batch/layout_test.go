@@ -104,6 +104,7 @@ func TestReadList_keepsWhatTheFlagsAloneCanRead(t *testing.T) {
 		{asCSV, "", "a\n\nx;y\nz;w\n", "…\n-- a\n-- 'x;y'\n-- 'z;w'"},
 		{asCSV, "{1}", "a,\n,\nb,1\nc,2\n", "warning: line 1, …may be a title…\n-- a\n-- b\n-- c"},
 		{asCSV, "", "a|b,c\n", "-- 'a|b' c"},
+		{asCSV, "{1}", "cat|dog\n", `warning: line 1 has only 1 column; if "|" separates the columns, give --csv --colsep '|'` + "\n-- 'cat|dog'"},
 		{Format{Header: true}, "{2}", "a,b\tc\n1,2\t5\" disk\n", `-- '5" disk'`},
 	} {
 		if got := outcome(program(tt.format, strings.Fields(tt.args)...), tt.list); !matches(got, tt.want) {
