@@ -22,9 +22,12 @@ func OpenOwn(path string) (*Dir, error) {
 	return dir, KeepOutOfGit(path)
 }
 
-// KeepOutOfGit makes git ignore all files in the directory at path. It leaves a .gitignore that is there, and the top of
-// a repository or of a Go module, whose other files are the user's.
+// KeepOutOfGit makes git ignore all files in the directory at path. It leaves a .gitignore that is there. It also
+// leaves the working directory, and the top of a repository or of a Go module, whose other files are the user's.
 func KeepOutOfGit(path string) error {
+	if isWorkingDir(path) {
+		return nil
+	}
 	for _, name := range []string{ignoreFile, ".git", "go.mod"} {
 		if _, err := os.Lstat(filepath.Join(path, name)); !errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -34,4 +37,10 @@ func KeepOutOfGit(path string) error {
 		return fmt.Errorf("keep %s out of git: %w", path, err)
 	}
 	return nil
+}
+
+func isWorkingDir(path string) bool {
+	dir, dirErr := os.Stat(path)
+	working, err := os.Stat(".")
+	return dirErr == nil && err == nil && os.SameFile(dir, working)
 }

@@ -21,3 +21,13 @@ func TestOpenOwn_hidesNoFilesOfTheUserFromGit(t *testing.T) {
 		}
 	}
 }
+
+func TestOpenOwn_leavesTheWorkingDirectoryToGit(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if _, err := OpenOwn("."); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(".gitignore"); err == nil {
+		t.Error("git ignores the working directory")
+	}
+}

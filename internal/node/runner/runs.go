@@ -21,7 +21,7 @@ func (n *Node) openLogs() (release func(), err error) {
 		return release, nil
 	}
 	var lock io.Closer
-	dir, err := statedir.OpenOwn(n.cfg.RunLogDir)
+	dir, err := statedir.Open(n.cfg.RunLogDir)
 	if err == nil {
 		lock, err = dir.File("logs").Lock()
 	}
