@@ -58,8 +58,8 @@ func (h inTrace) WithAttrs(attrs []slog.Attr) slog.Handler {
 func (h inTrace) WithGroup(name string) slog.Handler { return inTrace{h.Handler.WithGroup(name)} }
 
 // MayShowSecrets reports whether a server may print tokens to w: only to a terminal, because all else ends up in a log.
-// So does the terminal of a container's first process.
-func MayShowSecrets(w io.Writer) bool { return isTerminal(w) && os.Getpid() != 1 }
+// So does the terminal of a container's first process, which may be a small init that has started the server.
+func MayShowSecrets(w io.Writer) bool { return isTerminal(w) && os.Getpid() != 1 && os.Getppid() != 1 }
 
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
