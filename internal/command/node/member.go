@@ -50,7 +50,7 @@ func (m *member) start(ctx context.Context) (*cluster.Node, error) {
 	if err := runner.CheckURL(natsFlag(), m.URL); err != nil {
 		return nil, err
 	}
-	n, err := m.Join(ctx, nil)
+	n, err := m.Join(ctx, slog.New(slog.DiscardHandler)) // Its standard error is that of the job.
 	return n, fitToProgram(err)
 }
 
