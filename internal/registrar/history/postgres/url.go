@@ -118,6 +118,9 @@ func prepare(text, password string) (string, error) {
 		if !namesDatabase().MatchString(text) || strings.Contains(strings.Fields(text)[0], "://") {
 			return "", errForm
 		}
+		if password == "" { // An empty one would replace that of a service file.
+			return text, nil
+		}
 		return "password='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(password) + "' " + text, nil
 	}
 	if strings.Contains(text, "\n") {
