@@ -216,6 +216,8 @@ func (st *scheduleTable) compareDeclarations(c *schedule) (p declarationCheck) {
 		var pools map[string][]queue.Schedule
 		if d := st.declared[a.Node]; d != nil {
 			pools = d.pools
+			// The code still has the schedule, and only its change is denied.
+			p.isConfirmed = p.isConfirmed || slices.ContainsFunc(d.denied, func(s queue.SuspectSchedule) bool { return s.Name == c.Name })
 		}
 		all, hasSaid := pools[pool]
 		if !hasSaid {
