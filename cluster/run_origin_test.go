@@ -12,10 +12,10 @@ import (
 func TestSender_dependsOnATokenOnlyForOtherOwners(t *testing.T) {
 	t.Parallel()
 	n := &Node{cfg: Config{Owner: "shop"}}
-	for by, want := range map[string]string{"shop": "", "shop/ann": "", "ann/shop": "token"} {
+	for by, want := range map[string]bool{"shop": true, "shop/ann": true, "ann/shop": false} {
 		ctx := context.WithValue(work.WithOrigin(t.Context(), "token"), runattempt.Key{}, &runattempt.Attempt{By: by})
-		if got := n.sender(ctx, runapi.Queue).Origin; got != want {
-			t.Errorf("a run of %s passes on the origin %q, want %q", by, got, want)
+		if got := n.sender(ctx, runapi.Queue); got.Origin != "token" || got.IsOwn != want {
+			t.Errorf("a run of %s sends %+v, want its origin, and IsOwn %t", by, got, want)
 		}
 	}
 }

@@ -76,11 +76,7 @@ func (n *Node) sender(ctx context.Context, op runapi.Op) runapi.Sender {
 		return runapi.Sender{Owner: n.cfg.Owner}
 	}
 	owner, user, _ := strings.Cut(parent.By, "/")
-	s := runapi.Sender{Owner: owner, User: user, Parent: parent.Run}
-	if owner != n.cfg.Owner { // The node's own work does not depend on the token that has started its chain.
-		s.Origin = work.OriginOf(ctx)
-	}
-	return s
+	return runapi.Sender{Owner: owner, User: user, Parent: parent.Run, Origin: work.OriginOf(ctx), IsOwn: owner == n.cfg.Owner}
 }
 
 func (r *runRequest) withOptions(o *RunOptions) *runRequest {

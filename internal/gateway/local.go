@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
@@ -50,6 +51,9 @@ func admitSender(ctx context.Context, _ string) (_ context.Context, caller strin
 	s := api.SenderOf(ctx)
 	if s.Owner == "" { // To some routes, that would mean all owners.
 		return nil, "", web.Problemf(http.StatusUnauthorized, "token", "the request names no owner")
+	}
+	if s.IsOwn {
+		s.Origin = grant.OnlyProof(s.Origin)
 	}
 	return queue.WithProof(work.WithOrigin(ctx, s.Origin), queue.ProofFor(s)), s.Owner, nil
 }

@@ -120,6 +120,7 @@ type Sender struct {
 	Owner, User string
 	Parent      identity.UUID // The run whose handler sends the request, or zero.
 	Origin      string        // Names the token that has started Parent; see package work.
+	IsOwn       bool          // Owner is that of the node, whose work does not end with the token in Origin.
 	Asker       identity.UUID `cbor:"-"` // The node that has sent the request to the backend of another, or zero.
 }
 
