@@ -209,7 +209,11 @@ func (x *exchange) caller(info *mcp.Implementation) context.Context {
 	if info != nil {
 		name = []byte(info.Name)
 	}
-	claimed := web.For(ctx, string(name))
+	whom := string(name)
+	if whom != "" && web.Owner(ctx) == "" { // Without tokens, For would replace the owner, too.
+		whom = web.Caller(ctx) + "/" + whom
+	}
+	claimed := web.For(ctx, whom)
 	if cmp.Or(x.request.Header.Get(web.HeaderFor), x.request.Header.Get(web.HeaderAs)) != "" || identity.CheckNewName(web.Caller(claimed)) != nil {
 		return ctx
 	}
