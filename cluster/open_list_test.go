@@ -170,6 +170,7 @@ var excepted = map[string][]string{
 	"internal/process/features_linux.go":  {"os.Getenv"},                                      // Where the shim is.
 	"internal/process/shim/shim_linux.go": {"os.Stderr", "os.Exit"},                           // The process between a program and its host.
 	"internal/process/shim/shim_other.go": {"os.Stderr", "os.Exit"},                           // The same.
+	"internal/process/shim/hide_linux.go": {"os.Stderr"},                                      // The same.
 	"internal/actor/stacks/stacks.go":     {"imports runtime/pprof"},                          // Where abandoned tasks are (J-22, J-28).
 
 	// A program asks for these with FromEnv.
