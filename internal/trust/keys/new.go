@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/tandem-actors/tandem/internal/base/statedir"
 )
 
 // Create makes a keys directory at dir, with new keys, one admin token and a new [ID]. It never overwrites keys or
@@ -21,6 +23,9 @@ func Create(dir string) error {
 		if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
 			return &Error{filepath.Join(dir, name), fs.ErrExist, "choose another directory; tandem keys rotate --step add, use and drop replace keys that are in use"}
 		}
+	}
+	if err := statedir.KeepOutOfGit(dir); err != nil {
+		return err
 	}
 	admin := "admin admin" + nameMark + rand.Text() + "\n" // No hash, since commands read their token here.
 	for name, text := range map[string][]byte{
