@@ -101,6 +101,12 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 		find, check = l.bySecret, awaitGateway
 	}
 	name, c, err := find(cmd.Context(), args[0], token)
+	// The tokens of one's own keys have a pin, too, and their gateway enrolls nobody.
+	if err != nil && isURL && isServerURL {
+		if plain, at, urlErr := l.atGateway(cmd.Context(), args[0], token); urlErr == nil && check(cmd.Context(), at) == nil {
+			name, c, err = plain, at, nil
+		}
+	}
 	if err == nil {
 		err = check(cmd.Context(), c)
 	}
