@@ -77,7 +77,7 @@ export function choose(url: string | URL | undefined, use: string | undefined, h
 function withoutLogin(hasToken: boolean): Choice {
   const running = local();
   if (running && !running.saved?.hasKeys) return running;
-  if (!hasToken && !["TANDEM_TOKEN", "TANDEM_TOKEN_FILE"].some(rawVariable)) {
+  if (!hasToken && !rawVariable("TANDEM_TOKEN") && !variable("TANDEM_TOKEN_FILE")) {
     throw new TypeError("a job does not act with a login that is saved on its machine: name the actors that the job " +
       "calls in the setting calls of its pool, or give the pool a TANDEM_TOKEN in env");
   }

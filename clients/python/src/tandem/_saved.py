@@ -119,7 +119,7 @@ def _without_login(has_token: bool) -> Saved:
     local = _local()
     if local and not local.has_keys:
         return local
-    has_token = has_token or any(os.environ.get(name) for name in ("TANDEM_TOKEN", "TANDEM_TOKEN_FILE"))
+    has_token = has_token or bool(os.environ.get("TANDEM_TOKEN") or variable("TANDEM_TOKEN_FILE"))
     if has_token and (found := local or _current()):
         return found
     raise ValueError(f"{_NO_GATEWAY}: set TANDEM_GATEWAY in the pool's env" if has_token else _NO_LOGIN)
