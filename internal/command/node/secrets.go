@@ -21,8 +21,10 @@ const (
 	usageHide = "hide the keys, tokens and saved logins of this machine from jobs; if you give it, the node fails where that cannot work; also $" + hideVar
 )
 
-// systemSecrets are where the units of systemd have their tokens and keys.
-var systemSecrets = []string{"/etc/tandem/join.env", "/etc/tandem/server.env", "/etc/tandem/registrar.env", "/etc/tandem/keys"}
+// systemSecrets are where the units of systemd have their tokens and keys, and the history of a registrar.
+var systemSecrets = []string{
+	"/etc/tandem/join.env", "/etc/tandem/server.env", "/etc/tandem/registrar.env", "/etc/tandem/keys", "/var/lib/tandem/registrar",
+}
 
 // secretFileVars name files with secrets in the environment of a node.
 var secretFileVars = []string{"TANDEM_SECRET_FILE", "TANDEM_JOIN_TOKEN_FILE", "TANDEM_DATABASE_FILE", secrets.TokenFileVar}
