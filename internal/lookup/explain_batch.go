@@ -100,6 +100,9 @@ func (s search) listCancels(x *journal.Explanation, all []journal.Run) {
 	if len(all) >= maxBatchRuns {
 		list := s.Runs(journal.RunQuery{Batch: all[0].Batch, By: s.owner, States: journal.RunCanceled, Limit: maxCanceledRuns})
 		all, x.MoreCancels = list.Runs, list.More
+		if slices.ContainsFunc(all, func(r journal.Run) bool { return job.Owner(r.By) != job.Owner(x.Opener.Name) }) {
+			x.Opener = identity.ActorID{} // As in describeBatch, which has seen only the newest runs.
+		}
 	}
 	slices.SortFunc(all, func(a, b journal.Run) int { return b.Ended.Compare(a.Ended) })
 	for _, r := range all {

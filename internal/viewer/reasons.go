@@ -83,3 +83,12 @@ func (v Viewer) readsExplanation(x *journal.Explanation, name string, isOwn bool
 	}
 	return isOwn || isStatus(x.Outcome, x.Waits)
 }
+
+// levelWithin returns the level for what the field name of record holds, if record has the level allowed. Anybody may
+// give a cancel the id of another's, so its further cancels are not those of the same owner.
+func (v Viewer) levelWithin(record any, name string, allowed level) level {
+	if x, ok := record.(*journal.Explanation); ok && x.Of == "cancel" && name == "Cancels" {
+		return v.others
+	}
+	return allowed
+}

@@ -66,10 +66,10 @@ func (v Viewer) redactFields(value reflect.Value, fields []field, allowed level)
 	for _, f := range fields {
 		isShown := f.level <= allowed
 		if f.level == reasons {
-			isShown = v.ReadsAll() || v.readsReason(record, f.name, allowed == content)
+			isShown = v.ReadsAll() || v.hasNoOwners || v.readsReason(record, f.name, allowed == content)
 		}
 		if isShown {
-			v.redact(value.Field(f.index), allowed)
+			v.redact(value.Field(f.index), v.levelWithin(record, f.name, allowed))
 		} else {
 			value.Field(f.index).SetZero()
 		}

@@ -33,6 +33,8 @@ type Viewer struct {
 	name     string // In its token. Empty on a server without tokens.
 	readsOwn bool   // It sees the content of the work of name.
 	others   level  // For all other work: status or content.
+	// hasNoOwners says that the server has no tokens, so that the client cannot show which work is its own.
+	hasNoOwners bool
 }
 
 // Of returns the viewer who sent the request of ctx. The request must have passed a [web.Guard].
@@ -40,7 +42,7 @@ func Of(ctx context.Context) Viewer {
 	if web.Require(ctx, keys.Admin) == nil {
 		return Viewer{others: content}
 	}
-	v := Viewer{name: web.Owner(ctx)}
+	v := Viewer{name: web.Owner(ctx), hasNoOwners: web.LacksTokens(ctx)}
 	v.readsOwn = web.RequireOwner(ctx, v.name, keys.Admin) == nil
 	return v
 }

@@ -68,6 +68,12 @@ func Owner(ctx context.Context) string {
 	return ""
 }
 
+// LacksTokens reports whether the request of ctx has reached a server that asks for no tokens.
+func LacksTokens(ctx context.Context) bool {
+	a := admissionOf(ctx)
+	return a != nil && a.guard.Tokens == nil && a.guard.Delegates == nil
+}
+
 // Require returns an error unless the request of ctx has the scope need. The request must have passed a [Guard].
 //
 // While the tokens cannot be read, an open request keeps its scopes until [WhileValid] ends it. Handlers would take a
