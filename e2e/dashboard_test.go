@@ -66,7 +66,7 @@ func newStudio(t *testing.T) *studio {
 	testkit.WritePythonModule(t, s.path("worker.py"), helper)
 	s.write("model.py", studioWorker)
 	s.write("pools.yaml", fmt.Sprintf(officePools, s.mark)+"  model: {command: [python3, -B, model.py], dir: ., workers: 2}\n"+
-		fmt.Sprintf("  steps: {command: [sh, -c], protocol: lines, workers: 2, env: {NODE: %q}}\n", filepath.Join(bin, "node")))
+		fmt.Sprintf("  steps: {command: [sh, -c], protocol: lines, workers: 2, env: {NODE: %q, TANDEM_KEYS: %q}}\n", filepath.Join(bin, "node"), s.path("keys")))
 	s.gpu = s.worker("gpu-1")
 	s.gpu.prints(4, `"actor registered"`)
 	registrar, err := url.Parse(s.registrar.HTTP)

@@ -29,11 +29,11 @@ def embed(job: worker.Job, arg: dict) -> int:
 worker.serve(embed)
 `
 
-// failingPools needs the directory of the commands.
+// failingPools needs the directories of the commands and of the keys.
 const failingPools = `pools:
   shop: {command: [python3, main.py], dir: ., workers: 1}
   vault: {command: [python3, main.py], dir: ., workers: 1, history: false}
-  sh: {command: [sh, -c], protocol: lines, workers: 4, calls: [sh], env: {BIN: %q}}
+  sh: {command: [sh, -c], protocol: lines, workers: 4, calls: [sh], env: {BIN: %q, TANDEM_KEYS: %q}}
 `
 
 // withFailingPools returns a cluster, and the node that has failingPools.
@@ -47,7 +47,7 @@ func withFailingPools(t *testing.T) (*runCluster, *program) {
 	o.check(err)
 	testkit.WritePythonModule(t, o.path("worker.py"), string(helper))
 	o.write("main.py", failingProgram)
-	o.write("pools.yaml", fmt.Sprintf(failingPools, bin))
+	o.write("pools.yaml", fmt.Sprintf(failingPools, bin, o.path("keys")))
 	o.write("tools.yaml", "tools: {embed: {description: Embeds., actor: shop, endpoint: embed, input: {properties: {model: {type: string}}}}}")
 	o.openGate("tools")
 	work := o.worker("work")

@@ -247,7 +247,7 @@ func (s *weekSite) launchOn(p weekProcess) *weekProcess {
 	s.check(err)
 	cmd.Dir = s.codeOf(p.version)
 	env = append(env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX="+filepath.Join(bin, "pycache"))
-	p.program = launchWith(s.T, env, cmd, s.starts == 1) // The first server prints the tokens.
+	p.program = launchWith(s.T, env, cmd, s.url == "") // The first server prints the tokens.
 	s.mark("start", &p)
 	return &p
 }

@@ -106,7 +106,7 @@ func TestMCP_servesEveryVersion(t *testing.T) {
 			call := &mcp.CallToolParams{Name: "talk", Arguments: talk{3, "wait"}}
 			call.SetProgressToken("p")
 			_, _ = s.CallTool(ctx, call)
-			if err := w.end(); ctx.Err() == nil || !strings.HasPrefix(err.Error(), "canceled by robot@near: ") {
+			if err := w.end(); ctx.Err() == nil || !strings.HasPrefix(err.Error(), "canceled by anyone/robot@near: ") {
 				t.Errorf("after its progress, the work ended with %v", err)
 			}
 			for _, tt := range []struct {
@@ -177,7 +177,7 @@ func TestMCP_detachedToolsAreRuns(t *testing.T) {
 		t.Errorf("status: %q", got)
 	}
 	id = strings.Fields(w.use(s, "later", talk{Then: "wait"}))[1]
-	if got := w.use(s, mcptool.RunCancel, map[string]any{"id": id, "reason": "enough"}); got != "Run "+id+": canceled by robot@near: enough" {
+	if got := w.use(s, mcptool.RunCancel, map[string]any{"id": id, "reason": "enough"}); got != "Run "+id+": canceled by anyone/robot@near: enough" {
 		t.Errorf("cancel: %q", got)
 	}
 }

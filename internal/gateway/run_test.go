@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -27,7 +28,7 @@ func TestRun_callsAnyEndpoint(t *testing.T) {
 }
 
 // What a client sends as JSON reaches an endpoint in Go as encoding/json decodes it, and what that
-// returns reaches the client as encoding/json encodes it.
+// returns reaches the client as encoding/json encodes it, but for durations, which are text.
 func TestRun_valuesArriveAsTheyWereSent(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Config{})
@@ -44,7 +45,7 @@ func TestRun_valuesArriveAsTheyWereSent(t *testing.T) {
 		}
 		got := new(testkit.Sample)
 		_, body := w.do("POST", "/v1/actors/echo/echo", string(text))
-		if err := json.Unmarshal([]byte(body), got); err != nil {
+		if err := gojson.Unmarshal([]byte(body), got); err != nil {
 			t.Fatalf("seed %d: %v: %.300s", seed, err, body)
 		}
 		if back, err := json.Marshal(got); string(back) != string(text) || err != nil { // In Extra, only that can be compared.

@@ -66,8 +66,8 @@ func TestRestoreDir_takesNothingFromABadFile(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		_, err := restoreDir(t.Context(), bytes.NewReader(backup), restoreTarget{dir: dir})
-		if left, _ := os.ReadDir(dir); err == nil || len(left) != 1 {
-			t.Errorf("%s: the restore ends with %v, and leaves %v; want an error, and only the lock", name, err, left)
+		if left, _ := os.ReadDir(dir); err == nil || len(left) != 2 {
+			t.Errorf("%s: the restore ends with %v, and leaves %v; want an error, and only the lock and .gitignore", name, err, left)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -209,7 +210,7 @@ func TestRun_results(t *testing.T) {
 func TestReadEnv_namesEachInvalidVariable(t *testing.T) {
 	t.Parallel()
 	vars := map[string]string{"TANDEM_LIMITS_DRAIN_GRACE": " 0\n", "TANDEM_JOIN_TIMEOUT": "2m"}
-	getenv := func(name string) string { return vars[name] }
+	getenv := func(name string) string { return usertext.Clean(vars[name]) }
 	if env, err := readEnv(getenv, false); err != nil || env.node.DrainGrace != 0 || env.node.JoinTimeout != 2*time.Minute {
 		t.Errorf("got %+v, %v", env, err)
 	}
