@@ -120,7 +120,8 @@ func newShim(path string, args, env []string) (*exec.Cmd, *os.File, error) {
 		ExtraFiles: []*os.File{theirs},
 		WaitDelay:  waitDelay,
 		// In a new Unix session, the shim and its program have no terminal.
-		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM},
+		// The signal comes once for each thread of a dying host, and a shim may not survive a quick second SIGTERM.
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGHUP},
 	}, ours, nil
 }
 

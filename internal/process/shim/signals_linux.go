@@ -3,39 +3,33 @@ package shim
 import (
 	"os"
 	"os/signal"
-	"sync/atomic"
 	"syscall"
 	"unsafe"
 )
 
 // endSignals ask this process to end.
-var endSignals = [...]syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT}
+var endSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT}
 
-// hasCaught says that one of endSignals has arrived in Go.
-var hasCaught atomic.Bool
+// firstSignal keeps the first of endSignals that has come. Nobody reads it.
+var firstSignal = make(chan os.Signal, 1)
 
 // catchSignals makes a signal that asks this process to end count as the end of the host. Catching the signals also keeps
 // programs from inheriting them as ignored, if the host ignores them.
 //
-// Any thread may take a signal from the kernel, and then wait long for a processor before Go hears of it. So the handlers
-// are set to work once: the kernel removes one in the step in which it hands out the signal, and isSignaled sees that.
-// A second signal before the handlers are back kills the shim, and its host ends the tree.
+// Any thread may take a signal from the kernel, and then wait long for a processor before Go hears of it. So the handler of
+// SIGTERM, which a shutdown sends, is set to work once: the kernel removes it in the step in which it hands out the signal, and
+// isSignaled sees that. A second SIGTERM before the handler is back kills the shim, and its host ends the tree.
 func catchSignals() {
 	signals := make(chan os.Signal, 1)
-	var lasting [len(endSignals)]action
-	for i, sig := range endSignals {
-		signal.Notify(signals, sig)
-		lasting[i], _ = swapAction(sig, nil) // After a failure, the next call fails, too.
-		once := lasting[i]
-		once.flags |= resetHandler
-		_, _ = swapAction(sig, &once)
-	}
+	signal.Notify(firstSignal, endSignals...)
+	signal.Notify(signals, endSignals...)
+	lasting, _ := swapAction(nil) // After a failure, the later calls fail, too.
+	once := lasting
+	once.flags |= resetHandler
+	_, _ = swapAction(&once)
 	go func() {
 		<-signals
-		hasCaught.Store(true)
-		for i, sig := range endSignals {
-			_, _ = swapAction(sig, &lasting[i])
-		}
+		_, _ = swapAction(&lasting)
 		refuseOrders()
 	}()
 }
@@ -45,12 +39,14 @@ func refuseOrders() { _ = syscall.Shutdown(hostFD, syscall.SHUT_RD) }
 
 // isSignaled reports whether a signal has asked this process to end.
 func isSignaled() bool {
-	for _, sig := range endSignals {
-		if now, ok := swapAction(sig, nil); ok && now.handler == 0 {
-			return true
-		}
+	if now, ok := swapAction(nil); ok && now.handler == 0 {
+		return true
 	}
-	return hasCaught.Load() // It is set before the handlers are back.
+	// A goroutine delivers the other signals, and may be behind. Stop waits for it.
+	barrier := make(chan os.Signal, 1)
+	signal.Notify(barrier, syscall.SIGHUP)
+	signal.Stop(barrier)
+	return len(firstSignal) > 0
 }
 
 // An action is the kernel's struct sigaction. MIPS has another layout, and refuses the size of the mask.
@@ -61,10 +57,10 @@ type action struct {
 
 const resetHandler = 0x80000000 // SA_RESETHAND
 
-// swapAction returns the action of sig, and replaces it unless next is nil.
-func swapAction(sig syscall.Signal, next *action) (old action, ok bool) {
+// swapAction returns the action of SIGTERM, and replaces it unless next is nil.
+func swapAction(next *action) (old action, ok bool) {
 	const maskSize = 8
-	_, _, errno := syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(next)), uintptr(unsafe.Pointer(&old)), maskSize, 0, 0)
+	_, _, errno := syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(syscall.SIGTERM), uintptr(unsafe.Pointer(next)), uintptr(unsafe.Pointer(&old)), maskSize, 0, 0)
 	return old, errno == 0
 }
 
