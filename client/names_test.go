@@ -47,7 +47,7 @@ func (w *world) allowOwner(t *testing.T, owner string) {
 	wantIs(t, os.WriteFile(filepath.Join(w.dir, "keys", "owners"), []byte("*\n"+owner+"\n"), 0o600), nil)
 }
 
-func TestNames_Q39_aMachineActsAsALoginOnlyWithTheWordOfAnAdmin(t *testing.T) {
+func TestNames_Q39AMachineActsAsALoginOnlyWithTheWordOfAnAdmin(t *testing.T) {
 	t.Parallel()
 	w, ctx := newWorld(t), testkit.Soon(t)
 	alice, later := w.client(t, "alice").Named("jobs"), options{Delay: time.Hour}
@@ -77,7 +77,7 @@ func TestNames_Q39_aMachineActsAsALoginOnlyWithTheWordOfAnAdmin(t *testing.T) {
 	want(nil)
 }
 
-func TestNames_Q39_aMachineActsAsALoginUntilItsJobEnds(t *testing.T) {
+func TestNames_Q39AMachineActsAsALoginUntilItsJobEnds(t *testing.T) {
 	t.Parallel()
 	w, ctx := newWorld(t), testkit.Soon(t)
 	alice := w.client(t, "alice")
@@ -106,7 +106,7 @@ func TestNames_Q39_aMachineActsAsALoginUntilItsJobEnds(t *testing.T) {
 	}
 }
 
-func TestNames_Q39_aCancelOfAWaitingRunNamesNoLoginWithoutProof(t *testing.T) {
+func TestNames_Q39ACancelOfAWaitingRunNamesNoLoginWithoutProof(t *testing.T) {
 	t.Parallel()
 	w, ctx := newWorld(t), testkit.Soon(t)
 	hers := must(double.Queue(ctx, w.client(t, "alice").Named("jobs"), 1, options{Delay: time.Hour}))(t)

@@ -78,7 +78,7 @@ func lastRequest(ctx context.Context, node *cluster.Node, file string) error {
 func TestMain_copiesThatStopTogetherKeepAMajority(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "go on")
-	a := startMain(t, "shop")
+	a := startOnTerminal(t, "shop")
 	join := strings.Fields(a.await(`TANDEM_JOIN=.*\n`))
 	b := startMain(t, "shop", join...)
 	b.await("service ready")

@@ -82,7 +82,7 @@ func (n *Node) warnOfVisibleKeys(name string, cfg pool.Config) {
 
 func (n *Node) warnOfKeys(pool string, why error) {
 	// Log: They are [not hidden](security.md#keys-and-jobs), and `error` says why. Whoever may use that `pool` may be able to
-	// take over the cluster. [Give the pool a user](pools.md#rights-of-jobs).
+	// take over the cluster, so [give the pool a user](pools.md#rights-of-jobs).
 	n.log.Warn("jobs can read the keys of this node", slog.String("pool", pool), slog.Any("error", why),
 		slog.String("reason", "give the pool a user that cannot; "+seeKeysAndJobs))
 }

@@ -12,7 +12,7 @@ type allLogins struct{ Machines }
 
 func (allLogins) NeedsProof(string) bool { return true }
 
-func TestSchedule_Q39_staysIfItsChangeIsDenied(t *testing.T) {
+func TestSchedule_Q39StaysIfItsChangeIsDenied(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		w.declaresSchedules(a, 1, "@hourly")
