@@ -1,7 +1,6 @@
 package enroll
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -80,7 +79,7 @@ func readSeed(seed string) (*Grant, *x509.Certificate, error) {
 func loadAuthority(dir string) (tls.Certificate, error) {
 	cert, badCert := os.ReadFile(filepath.Join(dir, caFile))
 	key, badKey := os.ReadFile(filepath.Join(dir, caKeyFile))
-	if err := cmp.Or(badCert, badKey); err != nil {
+	if err := errors.Join(badCert, badKey); err != nil {
 		return tls.Certificate{}, err
 	}
 	return tls.X509KeyPair([]byte(usertext.Decode(cert)), []byte(usertext.Decode(key)))

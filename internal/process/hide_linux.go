@@ -208,6 +208,7 @@ func (h *Hiding) Outlook(u *User) (o Outlook) {
 		}
 	case shim.Landlock:
 		o.Closed = slices.DeleteFunc(v.closedDirs(), func(dir string) bool { return unix.Access(dir, unix.W_OK) != nil })
+	case shim.MountNamespace, shim.UserNamespace: // These hide all, and close nothing.
 	}
 	return o
 }

@@ -65,8 +65,8 @@ func CheckKey(key reflect.Value) error {
 }
 
 func hasEmbedded(t reflect.Type) bool {
-	for i := range t.NumField() {
-		if t.Field(i).Anonymous {
+	for f := range t.Fields() {
+		if f.Anonymous {
 			return true
 		}
 	}
@@ -143,8 +143,8 @@ func isLock(t reflect.Type) bool {
 
 // isOpaque reports whether the struct t has neither exported nor embedded fields.
 func isOpaque(t reflect.Type) bool {
-	for i := range t.NumField() {
-		if f := t.Field(i); f.IsExported() || f.Anonymous {
+	for f := range t.Fields() {
+		if f.IsExported() || f.Anonymous {
 			return false
 		}
 	}

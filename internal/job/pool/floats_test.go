@@ -42,7 +42,7 @@ func TestValueOf_hidesOnlyTheFractionsOfGo(t *testing.T) {
 	for format, want := range map[string]string{"": "[3.0]", tagged.FormatGo: "[3\t]"} {
 		w := &proc{cfg: new(settings)}
 		w.cfg.MaxMessage = defaultMaxMessage
-		got, err := w.valueOf(new(job), &worker.Frame{Kind: worker.KindResult, Value: []byte("[3.0]"), Format: format})
+		got, err := w.valueOf(&worker.Frame{Kind: worker.KindResult, Value: []byte("[3.0]"), Format: format})
 		if err != nil || string(got.JSON) != want {
 			t.Errorf("a result in the format %q becomes %q, %v; want %q", format, got.JSON, err, want)
 		}

@@ -127,9 +127,9 @@ func (w *proc) messageFrame(j *job, sent value.Undecoded) (*worker.Frame, error)
 	return f, err
 }
 
-// valueOf returns the value of a message or result frame about j, in the form in which the caller gets it. An
+// valueOf returns the value of a message or result frame, in the form in which the caller gets it. An
 // error means that w has violated the protocol.
-func (w *proc) valueOf(j *job, f *worker.Frame) (payload, error) {
+func (w *proc) valueOf(f *worker.Frame) (payload, error) {
 	if f.Bytes != nil {
 		return w.bytesOf(f.Bytes), nil
 	}

@@ -100,7 +100,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		if j.stream == nil {
 			return &worker.BadFrame{Why: fmt.Sprintf("a message of %q, which was not declared to stream", j.endpoint)}
 		}
-		v, err := w.valueOf(j, f)
+		v, err := w.valueOf(f)
 		if err != nil && !isShared {
 			return err
 		}
@@ -110,7 +110,7 @@ func (p *Pool) route(w *proc, f *worker.Frame, size int) error {
 		return nil
 	case worker.KindResult:
 		a.isDone = true
-		if a.result, a.err = w.valueOf(j, f); a.err != nil && !isShared {
+		if a.result, a.err = w.valueOf(f); a.err != nil && !isShared {
 			p.noteDone(j, true) // The result breaks the protocol, so j ends with its worker.
 			return a.err
 		}

@@ -80,10 +80,10 @@ func (n *Node) warnOfVisibleKeys(name string, cfg pool.Config) {
 	}
 }
 
-func (n *Node) warnOfKeys(pool string, why error) {
+func (n *Node) warnOfKeys(name string, why error) {
 	// Log: They are [not hidden](security.md#keys-and-jobs), and `error` says why. Whoever may use that `pool` may be able to
 	// take over the cluster, so [give the pool a user](pools.md#rights-of-jobs).
-	n.log.Warn("jobs can read the keys of this node", slog.String("pool", pool), slog.Any("error", why),
+	n.log.Warn("jobs can read the keys of this node", slog.String("pool", name), slog.Any("error", why),
 		slog.String("reason", "give the pool a user that cannot; "+seeKeysAndJobs))
 }
 
