@@ -104,7 +104,8 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	// The tokens of one's own keys have a pin, too, and their gateway enrolls nobody.
 	if err != nil && isURL && isServerURL {
 		if plain, at, urlErr := l.atGateway(cmd.Context(), args[0], token); urlErr == nil && check(cmd.Context(), at) == nil {
-			name, c, err = plain, at, nil
+			name, c = plain, at
+			err = nil
 		}
 	}
 	if err == nil {
