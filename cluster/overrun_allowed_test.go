@@ -170,6 +170,9 @@ func TestStream_F10_cancelWhileTheQueueIsFull(t *testing.T) {
 				if n := slow.Stats().Discarded; n != want || len(told) != 1 || !strings.Contains(told[0], fmt.Sprintf("messages=%d ", n)) {
 					w.Errorf("slow parent %v, %v: %d messages discarded, want %d, log %q", slowParent, buffer, n, want, told)
 				}
+				if warnings := records(book, "level=WARN"); len(warnings) > 0 {
+					w.Errorf("slow parent %v, %v: an ordinary cancel warns: %q", slowParent, buffer, warnings)
+				}
 			})
 		}
 	}

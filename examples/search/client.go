@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 
@@ -55,6 +56,7 @@ func connect(ctx context.Context, opts options) (_ *client, err error) {
 
 // start starts a node that close will close.
 func (c *client) start(ctx context.Context, cfg cluster.Config) (*cluster.Node, error) {
+	cfg.Logger = slog.New(slog.DiscardHandler) // Like grep, the program itself names each file that it could not search.
 	node, err := cluster.Start(ctx, cfg)
 	if err == nil {
 		c.own = append(c.own, node)

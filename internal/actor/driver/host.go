@@ -162,18 +162,25 @@ func AwaitRoom(ctx context.Context, room <-chan struct{}) error {
 	return context.Cause(ctx)
 }
 
-// discarded counts messages that were still unread when the local task of s ended. It also logs them if isCutShort is
-// set, which says that the task failed or that either side was canceled.
-func (h *Host) discarded(s *Side, messages uint64, isCutShort bool) {
+// discarded counts messages that were still unread when the local task of s ended. It also logs them if the task has
+// failed or either side was canceled, because the task may then have wanted them (scenario F-10).
+func (h *Host) discarded(s *Side, messages uint64, hasFailed, isCanceled bool) {
 	if s.Endpoint() == observe.TopicEndpoint { // Topics send them again, or count them for their readers.
 		return
 	}
 	h.Count.Discarded.Add(messages)
-	// The task was cut short, so it may have wanted them (scenario F-10).
-	if isCutShort && !strings.HasSuffix(s.Endpoint(), spread.ProgramSuffix) {
-		// Log: A stream ended with messages that nobody had read. The input and output of programs are not reported.
-		h.Cfg.Logger.Warn("messages discarded", slog.Uint64("messages", messages), slog.String("peer", s.Peer().String()), slog.String("endpoint", s.Endpoint()))
+	isCutShort := hasFailed || isCanceled
+	if !isCutShort || strings.HasSuffix(s.Endpoint(), spread.ProgramSuffix) {
+		return
 	}
+	level := slog.LevelWarn
+	if isCanceled { // That is the usual way to leave a stream, and warnings reach the terminal of every Go program.
+		level = slog.LevelInfo
+	}
+	// Log (info, warn): A stream ended with messages that nobody had read, which is a warning unless it was canceled. The
+	// input and output of programs are not reported.
+	h.Cfg.Logger.Log(context.Background(), level, "messages discarded",
+		slog.Uint64("messages", messages), slog.String("peer", s.Peer().String()), slog.String("endpoint", s.Endpoint()))
 }
 
 // Self returns the identity of the code that runs in ctx: an actor of this node, or else the node itself.

@@ -304,14 +304,13 @@ func (s *Side) discard(failed bool) (interrupted error) {
 		interrupted = s.m.Cause()
 	}
 	isCanceled := s.m.CancelCalled() || !s.m.Canceller().IsZero()
-	isCutShort := failed || interrupted != nil || isCanceled
 	s.mu.Unlock()
 	if try != nil {
 		try()
 	}
 	s.runEffects(pending)
 	if left > 0 {
-		s.host.discarded(s, left, isCutShort)
+		s.host.discarded(s, left, failed || interrupted != nil, isCanceled)
 	}
 	return interrupted
 }
