@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"strconv"
@@ -281,5 +282,37 @@ func TestNotes_doNotWaitForTheDownloadOfAnotherRun(t *testing.T) {
 			w.Errorf("%d runs have begun during the download, want 1", begun.Load())
 		}
 		d.heard()
+	})
+}
+
+func TestResults_R20_outlastACrashWithoutServers(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		w.endWhileAway()
+		if left := onDisk(); len(left.Results) != 1 || len(left.Results[0].Data) <= journal.MaxRecordResult {
+			w.Errorf("the notes have %d ends and %d results, want the large result", len(left.Ends), len(left.Results))
+		}
+	})
+}
+
+func TestResults_R20_areNotedOrNamedAtAStopWithoutServers(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		w.endWhileAway()
+		w.manager.leaveResults()
+		l := w.manager.Losses()
+		if n := len(onDisk().Results); n != 1 || len(l.Noted) != 1 || l.Err(true) != nil {
+			w.Errorf("the notes have %d results, and the losses are %+v", n, l)
+		}
+		if err := (Losses{Noted: l.Noted}).Err(false); err == nil {
+			w.Error("notes on a disk that does not last count as a result")
+		}
+	})
+	inWorld(t, Limits{}, func(w *world) {
+		w.endWhileAway()
+		w.manager.leaveResults()
+		if l := w.manager.Losses(); len(l.Dropped) != 1 || !strings.Contains(fmt.Sprint(l.Err(true)), l.Dropped[0].String()) {
+			w.Errorf("without notes, the losses are %+v, want the result", l)
+		}
 	})
 }

@@ -3,7 +3,6 @@ package manager
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -115,38 +113,6 @@ func TestResults_R20_waitForTheServersAndKeepOutFurtherRuns(t *testing.T) {
 		}
 		_, err := w.try(largeFill)
 		w.must(err)
-	})
-}
-
-func TestResults_R20_outlastACrashWithoutServers(t *testing.T) {
-	t.Parallel()
-	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
-		w.endWhileAway()
-		if left := onDisk(); len(left.Results) != 1 || len(left.Results[0].Data) <= journal.MaxRecordResult {
-			w.Errorf("the notes have %d ends and %d results, want the large result", len(left.Ends), len(left.Results))
-		}
-	})
-}
-
-func TestResults_R20_areNotedOrNamedAtAStopWithoutServers(t *testing.T) {
-	t.Parallel()
-	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
-		w.endWhileAway()
-		w.manager.leaveResults()
-		l := w.manager.Losses()
-		if n := len(onDisk().Results); n != 1 || len(l.Noted) != 1 || l.Err(true) != nil {
-			w.Errorf("the notes have %d results, and the losses are %+v", n, l)
-		}
-		if err := (Losses{Noted: l.Noted}).Err(false); err == nil {
-			w.Error("notes on a disk that does not last count as a result")
-		}
-	})
-	inWorld(t, Limits{}, func(w *world) {
-		w.endWhileAway()
-		w.manager.leaveResults()
-		if l := w.manager.Losses(); len(l.Dropped) != 1 || !strings.Contains(fmt.Sprint(l.Err(true)), l.Dropped[0].String()) {
-			w.Errorf("without notes, the losses are %+v, want the result", l)
-		}
 	})
 }
 
