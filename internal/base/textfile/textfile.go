@@ -4,6 +4,8 @@ package textfile
 import (
 	"bytes"
 	"io"
+	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -17,6 +19,19 @@ func Decode(data []byte) string {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	return string(must.Get(text, err))
 }
+
+// BrokenLine returns the number of the first line that is not valid UTF-16, or 0. text is what [Decode] has made of data.
+// In UTF-8, which stays as it is, U+FFFD is a character like any other.
+func BrokenLine(data []byte, text string) int {
+	before, _, hasMark := strings.Cut(text, "\uFFFD")
+	if !hasMark || utf8.Valid(data) || !utf8.ValidString(text) {
+		return 0
+	}
+	return 1 + max(strings.Count(before, "\n"), strings.Count(before, "\r"))
+}
+
+// HintBroken says what to do about a [BrokenLine].
+const HintBroken = "the file may be cut off: copy it again, or correct the line and save the file as UTF-8"
 
 // NewReader is [Decode] for a stream.
 func NewReader(r io.Reader) io.Reader {

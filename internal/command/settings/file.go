@@ -65,6 +65,9 @@ func readLimited(path string) ([]byte, error) {
 // decode reads the keys and sections in data, which is the YAML of the file at path.
 func decode(path string, data []byte, keys []Key, sections map[string]any) (*File, error) {
 	f, text := &File{path: path}, textfile.Decode(data)
+	if line := textfile.BrokenLine(data, text); line > 0 {
+		return nil, cli.Errorf(cli.Usage, textfile.HintBroken, "%s:%d: the line is not valid UTF-16", path, line)
+	}
 	root, err := parse(text)
 	if err != nil {
 		return nil, syntaxError(path, text, err)

@@ -65,6 +65,7 @@ func TestRead_refusesWhatYAMLWouldDrop(t *testing.T) {
 		pool + "env: [A=1, A=2]":                        `"A" already defined`,
 		pool + "env: {A: 1, A: 2}":                      `"A" already defined`,
 		"\ufeffcluster: ! a":                            ":1: YAML drops a word that begins with !",
+		"\xff\xfe\n\x00a\x00:\x00 \x00b":                ":2: the line is not valid UTF-16",
 		"actors:\n- a\n-":                               ":3: actors: item 2 has no value",
 		"limits: {buffer: 1}\nlimits.buffer: 2":         ":2: limits.buffer is set in line 1, too",
 	} {
