@@ -88,7 +88,7 @@ func TestLongBatches_loseNothing(t *testing.T) {
 			`echo old >l; $node exec sh --fetch l -- 'echo new >f; ln -s f l'; cat l`, `^new\n$`,
 		},
 		"a name in Latin-1": {
-			`printf 'caf\351\n' >list; each --fetch {} -- 'echo new >"$0"' {}; cat caf*`, `status 0\nnew\n$`,
+			`printf 'caf\351\0' >list; each -0 --fetch {} -- 'echo new >"$0"' {}; cat caf*`, `status 0\nnew\n$`,
 		},
 		"a path outside leads to the copy, and its result arrives beside it": {
 			`mkdir ../data; echo a >../data/a.txt; printf '%s\n' "${PWD%/*}/data/a.txt" >list

@@ -106,7 +106,7 @@ func TestProgress_ofVersion1SkipsWhatHasSucceeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	items, _ := ParseList([]byte("d\nc\na\nb\na"), false)
+	items, _ := parseLines("d\nc\na\nb\na", false)
 	b, err := New(Config{Template: Template{Job: remote.Job{Actor: "gzip"}}, Items: items, Dir: dir, Stdout: &out, Stderr: &out})
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,9 @@ type Format struct {
 	Colsep string // A regular expression, or with CSV one character. If empty, a comma with CSV, and else a tab.
 	CSV    bool   // Cells may be in double quotes.
 	Header bool   // The first row names the columns.
-	Trim   string // The ends of a cell that lose their white space: n, l, r, lr or rl. If empty, lr with Colsep, else n.
+	Trim   string // The ends of a cell that lose their white space: n, l, r, lr or rl. If empty, lr with Colsep, else lr outside of quotes.
+
+	AllRows bool // Each row below the header is a job, even one like a title, units or totals. GNU parallel lacks this flag.
 }
 
 // hasColumns reports whether lines are split.
@@ -33,6 +35,8 @@ type splitter struct {
 	pattern     *regexp.Regexp // The separator, if it is no fixed text.
 	isCSV       bool
 	left, right bool // Trim these ends of each cell.
+	unpads      bool // White space around a cell is no part of it, unless it is in quotes.
+	width       int  // If not 0, the cells after that many are left out.
 }
 
 // splitter returns the splitter for f, or a usage error.
@@ -45,6 +49,7 @@ func (f Format) splitter() (splitter, error) {
 		trim = "lr"
 	}
 	s := splitter{sep: "\t", isCSV: f.CSV, left: strings.Contains(trim, "l"), right: strings.Contains(trim, "r")}
+	s.unpads = trim == "" || s.left && s.right
 	switch {
 	case f.CSV && utf8.RuneCountInString(f.Colsep) <= 1:
 		s.sep = cmp.Or(f.Colsep, ",")
@@ -84,23 +89,50 @@ const whiteSpace = " \t\n\v\f\r"
 
 // split returns the cells of row, of which there is at least one. Only CSV can have an error.
 func (s *splitter) split(row string) (cells []string, err error) {
+	hasQuotes := s.isCSV && strings.Contains(row, `"`)
 	switch {
 	case s.pattern != nil:
 		cells = s.pattern.Split(row, -1)
-	case s.isCSV && strings.Contains(row, `"`):
+	case hasQuotes && s.unpads:
+		cells, err = s.unquote(s.unpad(row))
+	case hasQuotes:
 		cells, err = s.unquote(row)
 	default:
 		cells = strings.Split(row, s.sep)
 	}
+	if s.width > 0 {
+		cells = cells[:min(len(cells), s.width)]
+	}
 	for i := range cells {
-		if s.left {
-			cells[i] = strings.TrimLeft(cells[i], whiteSpace)
+		if s.unpads && !hasQuotes {
+			cells[i] = strings.TrimSpace(cells[i])
 		}
-		if s.right {
-			cells[i] = strings.TrimRight(cells[i], whiteSpace)
-		}
+		cells[i] = s.trim(cells[i])
 	}
 	return cells, err
+}
+
+// trim removes the white space that the flags name.
+func (s *splitter) trim(text string) string {
+	if s.left {
+		text = strings.TrimLeft(text, whiteSpace)
+	}
+	if s.right {
+		text = strings.TrimRight(text, whiteSpace)
+	}
+	return text
+}
+
+// unpad removes the white space around the cells of a row of CSV, which package csv allows only before a quote.
+func (s *splitter) unpad(row string) string {
+	parts := strings.Split(row, `"`)
+	for i := 0; i < len(parts); i += 2 { // These are outside of quotes.
+		isBetweenQuotes := i > 0 && i < len(parts)-1
+		if cells := strings.Split(parts[i], s.sep); len(cells) > 1 || !isBetweenQuotes { // "a" "b" must not become "a""b".
+			parts[i] = strings.Join(trimmed(cells), s.sep)
+		}
+	}
+	return strings.Join(parts, `"`)
 }
 
 // csvBuffers saves a new buffer for each row. A list keeps only the text of its rows, so each is split several times.

@@ -1,13 +1,10 @@
 package batch
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
@@ -39,7 +36,7 @@ func (t *table) separatorOf(n int) string {
 		if t.splitter.isSeparator(sep) || !isPlausible {
 			continue
 		}
-		other, widths := splitter{sep: sep, isCSV: true, left: true}, make(map[int]int)
+		other, widths := splitter{sep: sep, isCSV: true, unpads: true}, make(map[int]int)
 		for _, row := range t.sample() {
 			cells, _ := other.split(row.Text)
 			if widths[len(cells)]++; len(cells) > 1 && widths[len(cells)] >= n {
@@ -112,42 +109,6 @@ func (t *table) secondRow() Item {
 	return Item{}
 }
 
-// checkTitle warns of a first row that looks like a title. One that has the name of a placeholder is not in doubt.
-func (t *table) checkTitle() {
-	top, second := t.rows[0], t.secondRow()
-	isApart := second.Line > top.lastLine()+1
-	switch {
-	case t.usesNames() || second.Line == 0:
-		return
-	case t.Format.Header && (isApart || top.isComment()):
-		t.warn("line %d, %.100q, is taken for the header, but may be a title; %s", top.Line, top.Text, hintTitle(second.Line))
-	case isApart && filled(t.first) == 1 && filled(t.cells(second)) > 1:
-		t.warn("line %d, %.100q, runs as a job, but may be a title; %s", top.Line, top.Text, hintTitle(second.Line))
-	}
-}
-
-// checkLines warns of what a list without columns hardly means to give its jobs.
-func (t *Template) checkLines(items []Item) (warnings []string) {
-	if i := slices.IndexFunc(items, func(item Item) bool { return isGarbled(item.Text) }); i >= 0 {
-		warnings = append(warnings, garbled(items[i]))
-	}
-	i := slices.IndexFunc(items, func(item Item) bool { return strings.TrimSpace(item.Text) != item.Text })
-	if i >= 0 && t.JSON != "{}" {
-		warnings = append(warnings, fmt.Sprintf("line %d: the spaces around %.40q reach the job; if they are not meant, remove them", items[i].Line, items[i].Text))
-	}
-	return warnings
-}
-
-// isGarbled reports whether text is not UTF-8, or has the mark of a character that could not be decoded.
-func isGarbled(text string) bool { return strings.ContainsRune(text, utf8.RuneError) }
-
-func garbled(item Item) string {
-	if utf8.ValidString(item.Text) {
-		return fmt.Sprintf("line %d has a character that was lost in decoding, U+FFFD; save the list again, as UTF-8", item.Line)
-	}
-	return fmt.Sprintf("line %d is not valid UTF-8, and reaches the job byte for byte; if it is text, save the list as UTF-8", item.Line)
-}
-
 // hintRowNames returns hint, after another one if the header is one cell shorter than the row below it.
 func (t *table) hintRowNames(hint string) string {
 	if second := t.secondRow(); t.Format.Header && second.Line > 0 && len(t.cells(second)) == len(t.first)+1 {
@@ -156,74 +117,32 @@ func (t *table) hintRowNames(hint string) string {
 	return hint
 }
 
-// A rowChecker collects what is unusual about the rows of a table, in memory that does not grow with their number.
+// A rowChecker looks at the cells of the rows that are jobs.
 type rowChecker struct {
 	*table
-	said    map[string]bool
-	columns []columnKinds
-	count   int // The rows so far.
-	last    Item
-	top     Item // The first row that is a job.
-
-	usesAll    bool // The jobs get all columns.
-	countsBack bool // The template has a placeholder like {-1}.
-}
-
-// columnKinds says what a column has had.
-type columnKinds struct {
-	numbers, texts int  // The cells that are not empty.
-	heading        Item // The last text above the first number.
-	isMixed        bool // There is text below a number.
-	isUsed         bool // A placeholder names the column.
+	named   []bool // The columns that a placeholder names.
+	usesAll bool   // The jobs get all columns.
 }
 
 // newRowChecker needs a table whose first row has all columns that the template uses.
 func newRowChecker(t *table) *rowChecker {
-	c := &rowChecker{table: t, said: make(map[string]bool), columns: make([]columnKinds, len(t.first)), usesAll: t.appends()}
+	c := &rowChecker{table: t, named: make([]bool, len(t.first)), usesAll: t.appends()}
 	for p := range t.allPieces() {
 		switch {
 		case p.kind == allColumns:
 			c.usesAll = true
 		case p.column > 0:
-			c.columns[p.column-1].isUsed = true
+			c.named[p.column-1] = true
 		case p.column < 0:
-			c.columns[len(c.columns)+p.column].isUsed, c.countsBack = true, true
+			c.named[len(c.named)+p.column] = true
 		}
 	}
 	return c
 }
 
-// once warns, unless it has warned of that subject.
-func (c *rowChecker) once(subject, format string, args ...any) {
-	if !c.said[subject] {
-		c.said[subject] = true
-		c.warn(format, args...)
-	}
-}
-
-// checkEncoding looks at the cells that reach the job of row. Unlike the lines of a list, which may be names of files, a
-// table is text, so other bytes than UTF-8 mean that it was saved in a legacy encoding.
-func (c *rowChecker) checkEncoding(row Item, cells []string) error {
-	for i, cell := range cells {
-		switch isUsed := c.usesAll || i < len(c.columns) && c.columns[i].isUsed; {
-		case c.nul || !isUsed || !isGarbled(cell):
-			continue
-		case c.isStrict() && !utf8.ValidString(cell):
-			return cli.Errorf(cli.Usage, hintLegacy, "line %d, column %d: %.40q is not valid UTF-8", row.Line, i+1, cell)
-		}
-		c.once("encoding", "%s", garbled(row))
-	}
-	return nil
-}
-
-const hintLegacy = `save the table as "CSV UTF-8", or convert it, like: iconv -f windows-1252 -t utf-8 FILE`
-
-// add looks at a row that is a job.
-func (c *rowChecker) add(row Item, cells []string) {
-	c.count, c.last = c.count+1, row
-	if c.count == 1 {
-		c.top = row
-	}
+// check looks at a row that is a job.
+func (c *rowChecker) check(row Item) error {
+	cells := c.cells(row)
 	if len(cells) != len(c.first) && !c.said["uneven"] {
 		uneven := c.uneven(row, cells)
 		c.once("uneven", "%v; if that is a mistake: %s", uneven, cli.Named(uneven.Hint))
@@ -233,85 +152,44 @@ func (c *rowChecker) add(row Item, cells []string) {
 			c.once("open quote", "line %d, column %d: %.40s begins with a quote, and does not end with one; if separators in quotes are text, add %s", row.Line, i+1, bare, c.flagsForCSV())
 		}
 	}
-	for i, cell := range cells[:min(len(cells), len(c.columns))] {
-		bare := strings.Trim(cell, whiteSpace)
-		if bare != "" {
-			c.columns[i].add(bare, row.Line)
+	for i, cell := range cells {
+		if isNamed := i < len(c.named) && c.named[i]; !isNamed && !c.usesAll {
+			continue
 		}
-		if c.usesAll || c.columns[i].isUsed {
-			c.checkCell(row, i, cell, bare)
+		if !c.nul && isLegacy(cell) {
+			return cli.Errorf(cli.Usage, hintLegacyTable+"; "+hintBytes, "line %d, column %d: %.40q is not valid UTF-8", row.Line, i+1, cell)
 		}
+		c.checkCell(row, i, cell)
 	}
+	return nil
 }
 
-// add counts a cell of that line, which is trimmed and not empty.
-func (c *columnKinds) add(cell string, line int) {
-	switch {
-	case isNumber(cell):
-		c.numbers++
-	case c.numbers == 0:
-		c.texts++
-		c.heading = Item{cell, line}
-	default:
-		c.texts++
-		c.isMixed = true
-	}
-}
+const hintLegacyTable = `save the table as "CSV UTF-8", ` + hintConvert
 
-// checkCell warns of quotes and spaces that reach the job with cell i of row. bare is the cell without white space
-// around it.
-func (c *rowChecker) checkCell(row Item, i int, cell, bare string) {
+// checkCell warns of quotes and invisible characters that reach the job with cell i of row.
+func (c *rowChecker) checkCell(row Item, i int, cell string) {
+	bare := strings.Trim(cell, whiteSpace)
 	hasQuotes := len(bare) > 1 && bare[0] == '"' && bare[len(bare)-1] == '"'
-	keepsSpaces := bare != cell && c.Format.Trim == ""
 	switch {
 	case hasQuotes && !c.splitter.isCSV:
 		c.once("quotes", "line %d, column %d: the quotes of %.40s reach the job; %s removes them", row.Line, i+1, bare, c.flagsForCSV())
 	case strings.Contains(cell, "\u00a0"):
 		c.once("no-break", "line %d, column %d: %.40q has a no-break space, which reaches the job; if a plain space is meant, replace it", row.Line, i+1, cell)
-	case keepsSpaces && !c.said["spaces"] && !c.isQuoted(row, cell):
-		c.once("spaces", "line %d, column %d: the spaces around %.40q reach the job; --trim lr removes them, and --trim n keeps them", row.Line, i+1, cell)
 	}
 }
 
-// isQuoted reports whether row has cell in quotes, which say that its spaces are meant.
-func (t *table) isQuoted(row Item, cell string) bool {
-	return t.splitter.isCSV && (strings.ContainsAny(cell, "\"\n") || strings.Contains(row.Text, `"`+cell+`"`))
-}
-
-func isNumber(cell string) bool {
-	return strings.Trim(cell, "0123456789.,+-") == "" && strings.ContainsAny(cell, "0123456789")
-}
-
-// maxHeading is how many lines of titles and names may be above the data.
-const maxHeading = 10
-
-// totalRow matches the row that a spreadsheet has below its data.
-var totalRow = lazy.Regexp(`(?i)^\W*(grand total|totals?|sum)[:"]*\s*[,;\t|]`)
-
-// finish reports what only all rows together show.
-func (c *rowChecker) finish() error {
-	for i, column := range c.columns {
-		hasCells := column.numbers+column.texts > 0
-		lacksName := c.Format.Header && i > 0 && c.names[i] == "" // Data frames leave the first name out.
-		hasTextAboveNumbers := column.texts > 0 && !column.isMixed && column.numbers > column.texts
-		isLastOfSeveral := i > 0 && i == len(c.columns)-1
-		isBlank := !hasCells && c.count > 0 && strings.TrimSpace(c.first[i]) == ""
-		dependsOnLast := c.usesAll || c.countsBack
-		switch {
-		case lacksName && hasCells && !c.usesNames():
-			return cli.Errorf(cli.Usage, "name the column; "+hintTitle(c.top.Line), "line %d, %.100q: the header has no name for column %d", c.rows[0].Line, c.rows[0].Text, i+1)
-		case hasTextAboveNumbers && column.heading.Line < c.top.Line+maxHeading:
-			fix := "if it names the columns, add --header, and remove any lines above it"
-			if c.Format.Header {
-				fix = "if it belongs to the header, remove it"
+// checkNames refuses a header that no placeholder names, if it lacks the name of a column that has cells. It may be a
+// title.
+func (t *table) checkNames(rows []Item) error {
+	if !t.Format.Header || t.usesNames() || !slices.Contains(t.names[1:], "") { // Data frames leave the first name out.
+		return nil
+	}
+	for _, row := range rows {
+		for i, cell := range trimmed(t.cells(row)) {
+			if i > 0 && t.names[i] == "" && cell != "" {
+				return cli.Errorf(cli.Usage, "name the column; "+hintTitle(rows[0].Line), "line %d, %.100q: the header has no name for column %d", t.rows[0].Line, t.rows[0].Text, i+1)
 			}
-			c.once("top", "line %d runs as a job, but has %.40q in column %d, where the rows below have numbers; %s", column.heading.Line, column.heading.Text, i+1, fix)
-		case isLastOfSeveral && isBlank && dependsOnLast:
-			c.warn("each line ends with a separator, so column %d is empty and the last one; to leave it out, name the others, like {1}", i+1)
 		}
-	}
-	if c.count > 1 && totalRow().MatchString(c.last.Text) {
-		c.warn("line %d, %.100q, runs as a job; if it is a total, remove it", c.last.Line, c.last.Text)
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ func (t *table) with(s splitter) *table {
 	other := *t
 	other.Template = new(*t.Template)
 	other.splitter, other.warnings = &s, slices.Clone(t.warnings)
+	other.said = make(map[string]bool)
 	return &other
 }
 
@@ -39,19 +40,11 @@ func (t *table) mayHaveQuotes() bool {
 	return t.Format.Header && !t.splitter.isCSV && isCSVSeparator(t.splitter.sep)
 }
 
-// dialects yields copies of t to read until one has no error: as it is, with quotes, and with spaces after the
-// separators, which CSV does not allow before a quote.
+// dialects yields copies of t to read until one has no error: as it is, and with quotes.
 func (t *table) dialects() iter.Seq[*table] {
 	return func(yield func(*table) bool) {
-		s := *t.splitter
-		switch {
-		case !yield(t.with(s)):
-			return
-		case t.mayHaveQuotes():
-			yield(t.asCSV(s.sep))
-		case s.isCSV && t.Format.Trim == "":
-			s.left = true
-			yield(t.with(s))
+		if yield(t.with(*t.splitter)) && t.mayHaveQuotes() {
+			yield(t.asCSV(t.splitter.sep))
 		}
 	}
 }
@@ -66,7 +59,7 @@ type layout struct {
 
 func newLayout(t *table) layout {
 	l, padded := layout{table: t}, *t.splitter
-	padded.left = true
+	padded.unpads = true
 	for _, row := range t.sample() {
 		cells, err := padded.split(row.Text)
 		if err != nil {
@@ -84,7 +77,7 @@ func newLayout(t *table) layout {
 			break // A later row with more of the names is data.
 		}
 	}
-	if l.named == 0 {
+	if l.named == 0 && (t.Format.Header || !t.Format.AllRows) {
 		l.top = l.belowTitle()
 	}
 	return l
@@ -114,7 +107,7 @@ func (item Item) isComment() bool { return strings.HasPrefix(strings.TrimPrefix(
 
 // isApart reports whether an empty row or line is right above row i, which is not the first.
 func (l layout) isApart(i int) bool {
-	return l.isBlank(i-1) || l.rows[i].Line > l.rows[i-1].lastLine()+1
+	return l.isBlank(i-1) || !l.rows[i].follows(l.rows[i-1])
 }
 
 // belowTitle returns the index of the first row below a title, or 0. It is for tables whose header no placeholder

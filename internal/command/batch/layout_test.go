@@ -78,10 +78,14 @@ func TestReadList_refusesOnlyWhatIsAmbiguous(t *testing.T) {
 		{withHeader, "{a}", "a;b\ncaf\xe9;1\n", `error: line 2, column 1: …not valid UTF-8; save the table as "CSV UTF-8"…`},
 		{withHeader, "{b}", "a;b\ncaf\xe9;1\n", "-- 1"},
 		{withHeader, "{größe}", "a,gr\xf6\xdfe\n1,2\n", "error: line 1 is not valid UTF-8…CSV UTF-8…"},
-		{atCommas, "{1}", "caf\xe9,1\n", "warning: line 1 is not valid UTF-8…\n-- …"},
-		{Format{}, "", "a\ncaf\xe9\n", "warning: line 2 is not valid UTF-8…\n-- a\n-- …"},
-		{Format{}, "", "\xff\xfea\x00\n\x00b", "warning: line 2 has a character that was lost…"},
-		{Format{}, "", "a\nb \n", "warning: line 2: the spaces around \"b \"…\n-- a\n-- 'b '"},
+		{atCommas, "{1}", "caf\xe9,1\n", "error: line 1, column 1: …not valid UTF-8…-0 ..."},
+		{Format{}, "", "a\ncaf\xe9\n", "error: line 2: …not valid UTF-8; save the list as UTF-8…-0 ..."},
+		{Format{}, "", "\xff\xfea\x00\r\x00\n\x00b", "error: line 2 is not valid UTF-16; the file may be cut off…"},
+		{asCSV, "{1}", "\xfe\xff\x00a\x00,\xd8\x00\x00b", "error: line 1 is not valid UTF-16…"},
+		{asCSV, "", "\ufeffa,\ufffd\n", "-- a …"},
+		{Format{}, "", "a\n b \n", "-- a\n-- b"},
+		{Format{Trim: "n"}, "", "a\n b \n", "-- a\n-- ' b '"},
+		{Format{Trim: "r"}, "", " b \n", "-- ' b'"},
 		{Format{}, "", inUTF16(binary.LittleEndian, "a\n"), "error: line 1 has a zero byte…save the list as UTF-8…"},
 	} {
 		if got := outcome(program(tt.format, strings.Fields(tt.args)...), tt.list); !matches(got, tt.want) {
@@ -97,12 +101,11 @@ func TestReadList_keepsWhatTheFlagsAloneCanRead(t *testing.T) {
 		format           Format
 		args, list, want string
 	}{
-		{withHeader, "{1}", "a,b\n,\n1,2\n3,4\n", "…\n-- 1\n-- 3"},
+		{withHeader, "{1}", "a,b\n,\n1,2\n3,4\n", "-- 1\n-- 3"},
 		{withHeader, "{a} {#}", "a,b\nx,\n\n#,A\n", "-- x 1\n-- '#' 2"},
-		{withHeader, "${HOME} {2}", "a,b\n\nHOME,x\nc,y\n", "…\n-- '${HOME}' x\n-- '${HOME}' y"},
+		{Format{CSV: true, Header: true, AllRows: true}, "${HOME} {2}", "a,b\n\nHOME,x\nc,y\n", "…\n-- '${HOME}' x\n-- '${HOME}' y"},
 		{withHeader, "{a}", "a\nx;y\nz;w\n", "-- 'x;y'\n-- 'z;w'"},
 		{asCSV, "", "a\n\nx;y\nz;w\n", "…\n-- a\n-- 'x;y'\n-- 'z;w'"},
-		{asCSV, "{1}", "a,\n,\nb,1\nc,2\n", "warning: line 1, …may be a title…\n-- a\n-- b\n-- c"},
 		{asCSV, "", "a|b,c\n", "-- 'a|b' c"},
 		{asCSV, "{1}", "cat|dog\n", `warning: line 1 has only 1 column; if "|" separates the columns, give --csv --colsep '|'` + "\n-- 'cat|dog'"},
 		{Format{Header: true}, "{2}", "a,b\tc\n1,2\t5\" disk\n", `-- '5" disk'`},

@@ -2,9 +2,11 @@ package batch
 
 import (
 	"fmt"
+	"os"
 	"strings"
+	"unicode/utf8"
 
-	"github.com/tandem-actors/tandem/internal/base/textfile"
+	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
 // MaxList is how many bytes a list may have.
@@ -25,11 +27,41 @@ func (item Item) lastLine() int {
 
 const byteOrderMark = "\ufeff"
 
-// ParseList splits a list into its lines, and leaves out the blank ones. Lines may end as on any system, and the list
-// may be UTF-16 with a byte order mark. All other bytes stay as they are, because a file's name may have spaces at its
-// ends, or another encoding. If nul is set, items end with a zero byte instead, and only empty ones are left out.
-func ParseList(data []byte, nul bool) ([]Item, error) { return parseLines(textfile.Decode(data), nul) }
+const (
+	hintConvert = "or convert it, like: iconv -f windows-1252 -t utf-8 FILE"
+	hintBytes   = `to pass the bytes as they are: tr '\n' '\0' <FILE | tandem exec --each - -0 ...`
+)
 
+// isFile reports whether text names a file here. Then its spaces and odd bytes are meant.
+func isFile(text string) bool {
+	_, err := os.Lstat(text)
+	return err == nil
+}
+
+// isLegacy reports whether text may be in a legacy encoding, whose letters a job would get as other ones.
+func isLegacy(text string) bool { return !utf8.ValidString(text) && !isFile(text) }
+
+// readLines returns the items of a list without columns.
+func (s *splitter) readLines(text string, nul bool) ([]Item, error) {
+	items, err := parseLines(text, nul)
+	if err != nil {
+		return nil, cli.Errorf(cli.Usage, hintEncoding, "%w", err)
+	}
+	for i, item := range items {
+		line := s.trim(item.Text)
+		if bare := strings.TrimSpace(line); s.unpads && bare != line && !isFile(line) {
+			line = bare
+		}
+		if !nul && isLegacy(line) {
+			return nil, cli.Errorf(cli.Usage, "save the list as UTF-8, "+hintConvert+"; "+hintBytes, "line %d: %.100q is not valid UTF-8", item.Line, line)
+		}
+		items[i].Text = line
+	}
+	return items, nil
+}
+
+// parseLines splits a list into its lines, which may end as on any system, and leaves out the blank ones. If nul is set,
+// items end with a zero byte instead, and only empty ones are left out.
 func parseLines(text string, nul bool) ([]Item, error) {
 	end := "\n"
 	switch {

@@ -77,7 +77,7 @@ func TestRun_queuesTheRunsOfAGroupInOrder(t *testing.T) {
 	for i := range 20 {
 		lines = append(lines, strconv.Itoa(i))
 	}
-	items, _ := ParseList([]byte(strings.Join(lines, "\n")), false)
+	items, _ := parseLines(strings.Join(lines, "\n"), false)
 	var out bytes.Buffer
 	job := remote.Job{Actor: "a", Options: runopt.Options{Group: "g"}, Detach: true, Unattended: runs.Forever}
 	b, err := New(Config{Template: Template{Job: job, JSON: "{}"}, Items: items, Jobs: 3, Dir: t.TempDir(), Stdout: &out, Stderr: &out})

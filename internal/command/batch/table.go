@@ -17,22 +17,29 @@ import (
 const hintEncoding = "save the list as UTF-8 text; if its lines end with a zero byte, add -0"
 
 // ReadList returns the items of a list, and checks them against the placeholders of t. If t has columns, an item is a
-// row, and t learns the separator and the names. nul is as for [ParseList]. The warnings name what may be a mistake.
+// row, and t learns the separator and the names. If nul is set, items end with a zero byte. The warnings name
+// what is left out, and what may be a mistake.
 func (t *Template) ReadList(data []byte, nul bool) (items []Item, warnings []string, err error) {
-	if t.Format.hasColumns() {
-		return t.readTable(textfile.Decode(data), nul)
+	text := textfile.Decode(data)
+	if line := textfile.BrokenLine(data, text); line > 0 {
+		return nil, nil, cli.Errorf(cli.Usage, textfile.HintBroken, "line %d is not valid UTF-16", line)
 	}
-	if items, err = ParseList(data, nul); err != nil {
-		return nil, nil, cli.Errorf(cli.Usage, hintEncoding, "%w", err)
+	s, err := t.Format.splitter()
+	if err != nil {
+		return nil, nil, err
+	}
+	s.unpads = s.unpads && !nul // With zero bytes, a program has written the list.
+	if t.Format.hasColumns() {
+		return t.readTable(s, text, nul)
+	}
+	if items, err = s.readLines(text, nul); err != nil {
+		return nil, nil, err
 	}
 	var first []string
 	if len(items) > 0 && strings.ContainsAny(items[0].Text, ",;\t") {
 		first = strings.FieldsFunc(items[0].Text, func(r rune) bool { return strings.ContainsRune(",;\t\"", r) })
 	}
 	warnings, err = t.checkBraces(first)
-	if !nul { // With zero bytes, a program has written the list.
-		warnings = append(warnings, t.checkLines(items)...)
-	}
 	return items, warnings, err
 }
 
@@ -45,13 +52,10 @@ type table struct {
 	first    []string // The cells of the first row.
 	isChosen bool     // The user or the list has named the separator.
 	warnings []string
+	said     map[string]bool // The subjects of the warnings about rows.
 }
 
-func (t *Template) readTable(text string, nul bool) ([]Item, []string, error) {
-	s, err := t.Format.splitter()
-	if err != nil {
-		return nil, nil, err
-	}
+func (t *Template) readTable(s splitter, text string, nul bool) (_ []Item, _ []string, err error) {
 	t.splitter = &s
 	t.setNames(nil)
 	tab := &table{Template: t, text: text, nul: nul, isChosen: t.Format.Colsep != ""}
@@ -81,12 +85,30 @@ func (t *table) read() ([]Item, error) {
 	if err := t.readFirst(); err != nil || len(t.rows) == 0 {
 		return nil, err
 	}
+	if err := t.dropEmptyColumns(); err != nil {
+		return nil, err
+	}
 	if err := t.checkHeader(); err != nil {
 		return nil, err
 	}
 	t.checkSeparator()
-	t.checkTitle()
-	return t.readRows()
+	rows, err := t.readRows()
+	if err != nil {
+		return nil, err
+	}
+	if err := t.checkNames(rows); err != nil {
+		return nil, err
+	}
+	if rows, err = t.onlyJobs(rows); err != nil {
+		return nil, err
+	}
+	checker := newRowChecker(t)
+	for _, row := range rows {
+		if err := checker.check(row); err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
 }
 
 // isStrict reports whether the list is a table of texts, and not just lines that are split.
@@ -94,6 +116,14 @@ func (t *table) isStrict() bool { return t.Format.CSV || t.Format.Header }
 
 func (t *table) warn(format string, args ...any) {
 	t.warnings = append(t.warnings, fmt.Sprintf(format, args...))
+}
+
+// once warns, unless it has warned of that subject.
+func (t *table) once(subject, format string, args ...any) {
+	if !t.said[subject] {
+		t.said[subject] = true
+		t.warn(format, args...)
+	}
 }
 
 // sepLine matches the first line by which a file tells Excel its separator.
@@ -144,7 +174,7 @@ func (t *table) split(row Item) ([]string, error) {
 	}
 	hint := `put the whole cell in quotes and double each quote in it, like "5"" disk"; if quotes mean nothing in this list, give --colsep instead of --csv`
 	trimming := *t.splitter
-	trimming.left = true
+	trimming.unpads = true
 	_, stillBad := trimming.split(row.Text)
 	switch {
 	case errors.Is(err, errLineBreak):
@@ -175,7 +205,7 @@ func (t *table) checkHeader() error {
 		return err
 	}
 	if !utf8.ValidString(t.rows[0].Text) {
-		return cli.Errorf(cli.Usage, hintLegacy, "line %d is not valid UTF-8: %w", t.rows[0].Line, err)
+		return cli.Errorf(cli.Usage, hintLegacyTable, "line %d is not valid UTF-8: %w", t.rows[0].Line, err)
 	}
 	if sep := t.likelySeparator(); sep != "" && t.isChosen {
 		err = cli.WithHint(err, t.hintSeparator(sep))
@@ -217,7 +247,7 @@ func (t *Template) widest() (text string, width int) {
 	return text, width
 }
 
-// readRows checks each row, and returns those that are jobs.
+// readRows checks the shape of each row, and returns those that are neither empty nor the header.
 func (t *table) readRows() ([]Item, error) {
 	placeholder, needed := t.widest()
 	if needed > len(t.first) {
@@ -226,7 +256,7 @@ func (t *table) readRows() ([]Item, error) {
 	if err := t.checkJSON(len(t.first)); err != nil {
 		return nil, err
 	}
-	checker, items := newRowChecker(t), make([]Item, 0, len(t.rows))
+	items := make([]Item, 0, len(t.rows))
 	for i, row := range t.rows {
 		cells, err := t.split(row)
 		switch {
@@ -238,17 +268,17 @@ func (t *table) readRows() ([]Item, error) {
 			return nil, t.uneven(row, cells)
 		case len(cells) < needed:
 			return nil, t.missing(row, cells, placeholder)
-		case t.Format.Header && strings.TrimSpace(cells[0]) == t.names[0] && slices.Equal(trimmed(cells), t.names):
-			checker.once("header", "line %d repeats the header, and is left out", row.Line)
+		case t.repeatsHeader(cells) && !t.Format.AllRows:
+			t.once("repeat", "line %d repeats the header, and is left out", row.Line)
 			continue
 		}
-		if err := checker.checkEncoding(row, cells); err != nil {
-			return nil, err
-		}
-		checker.add(row, cells)
 		items = append(items, row)
 	}
-	return items, checker.finish()
+	return items, nil
+}
+
+func (t *table) repeatsHeader(cells []string) bool {
+	return t.Format.Header && strings.TrimSpace(cells[0]) == t.names[0] && slices.Equal(trimmed(cells), t.names)
 }
 
 // missing returns the error for a row that lacks the column of a placeholder.

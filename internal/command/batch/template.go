@@ -40,14 +40,11 @@ func (t *Template) hintJSON() string {
 
 // Check returns a usage error if t cannot make a job of any line. [Template.ReadList] checks what depends on columns.
 func (t *Template) Check() error {
-	switch {
-	case strings.ContainsAny(t.Escape, "{}"):
+	if strings.ContainsAny(t.Escape, "{}") {
 		return cli.Errorf(cli.Usage, hintEscape("{}"), "--escape %.40q has a brace", t.Escape)
-	case t.Format.hasColumns():
-		_, err := t.Format.splitter()
+	}
+	if _, err := t.Format.splitter(); err != nil || t.Format.hasColumns() {
 		return err
-	case t.Format.Trim != "":
-		return cli.Errorf(cli.Usage, "add --colsep, --csv or --header", "--trim is only for columns")
 	}
 	err := t.checkJSON(1)
 	if warnings, _ := t.checkBraces(nil); err != nil && len(warnings) > 0 {

@@ -23,14 +23,15 @@ type columnFlags struct {
 }
 
 // columnFlagNames are the names of these flags. They need --each.
-var columnFlagNames = []string{"colsep", "csv", "header", "trim", "escape", "tag"}
+var columnFlagNames = []string{"colsep", "csv", "header", "all-rows", "trim", "escape", "tag"}
 
 func (c *columnFlags) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&c.format.Colsep, "colsep", "C", "", "with --each, split each line into columns at `REGEXP`, like '\\t'; with --csv, at one character (default: the comma, semicolon, tab or bar that the table has)")
 	f.BoolVar(&c.format.CSV, "csv", false, "with --each, read the list as CSV, whose cells may be in quotes")
 	f.VarPF(headerFlag{c, cmd}, "header", "", `with --each, the first row below any title names the columns; also "--header :", as in GNU parallel`).NoOptDefVal = "true"
-	f.StringVar(&c.format.Trim, "trim", "", "with columns, remove white space at these `ENDS` of each cell: l, r, lr, or n for none (default: lr with --colsep, else n)")
+	f.BoolVar(&c.format.AllRows, "all-rows", false, "with columns, run each row below the header, even one that looks like a title, units or totals")
+	f.StringVar(&c.format.Trim, "trim", "", "with --each, remove white space at these `ENDS` of each line or cell: l, r, lr, or n for none (default: lr, except in quotes and in the name of a file)")
 	f.StringVar(&c.escape, "escape", "", "with --each, a brace after `MARK` is text: with --escape @, the program gets @{} as {} (default: none)")
 	f.BoolVar(&c.tag, "tag", false, "with --each, begin each printed line of output with the job's line or columns, and a tab")
 }

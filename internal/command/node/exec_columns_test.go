@@ -44,7 +44,7 @@ var likeGNU = []struct{ list, flags, args, want string }{
 	{"a,b\r\nc,d\r\n", "--colsep ,", "", "<a><b>\n<c><d>"},
 	{"$HOME,*;'x\n", "--colsep ,", "", "<$HOME><*;'x>"},
 	{`"a","b"`, "--colsep ,", "", `<"a"><"b">`},
-	{"caf\xe9,b\n", "--colsep ,", "{1}", "<caf\xe9>"},
+	{"caf\xe9,b\x00", "-0 --colsep ,", "{1}", "<caf\xe9>"},
 	{"{2},{}\n", "--colsep ,", "{1} {2}", "<{2}><{}>"},
 	// Placeholders.
 	{"d/e/a.tar.gz,x\n", "-C ,", "{1.} {1/} {1//} {1/.}", "<d/e/a.tar><a.tar.gz><d/e><a.tar>"},
@@ -70,7 +70,7 @@ var likeGNU = []struct{ list, flags, args, want string }{
 	{`"5"" disk","""",""`, "--csv", "", `<5" disk><"><>`},
 	{"\"a\nb\",c\nd,e\n", "--csv", "{#} {1}", "<1><a\nb>\n<2><d>"},
 	{"\"a\n\nb\",c\n", "--csv", "{1}", "<a\n\nb>"},
-	{` a ," b "`, "--csv", "", "< a >< b >"},
+	{` a ," b "`, "--csv --trim n", "", "< a >< b >"},
 	{` a ," b "`, "--csv --colsep ,", "", "<a><b>"},
 	{` a ," b "`, "--csv --trim lr", "", "<a><b>"},
 	{`a,1;"b;c"`, "--csv --colsep ;", "", "<a,1><b;c>"},
@@ -82,7 +82,7 @@ var likeGNU = []struct{ list, flags, args, want string }{
 	// Headers.
 	{"x\ty\na\tb\n", "--header :", "{y} {x}", "<b><a>"},
 	{"x\ty\na\tb\n", "--header :", "", "<a><b>"},
-	{"x\ty\n a \t b \n", "--header :", "{x} {2}", "< a >< b >"},
+	{"x\ty\n a \t b \n", "--header : --trim n", "{x} {2}", "< a >< b >"},
 	{"file\na b\nc\n", "--header :", "{#} {file}", "<1><a b>\n<2><c>"},
 	{"x,y\na,b\n", "--header : --colsep ,", "{y}-{1}", "<b-a>"},
 	{"x,y\na,b\n", "--colsep , --header=:", "{y}", "<b>"},
@@ -94,7 +94,8 @@ var likeGNU = []struct{ list, flags, args, want string }{
 	{"#,2024\n7,b\n", "--csv --header :", "{#} {2024}", "<7><b>"},
 	{"x,y\n", "--csv --header :", "{x}", ""},
 	// Without columns.
-	{" a,b \n", "", "{} {x}", "< a,b ><{x}>"},
+	{" a,b \n", "--trim n", "{} {x}", "< a,b ><{x}>"},
+	{" a,b \n", "--trim l", "", "<a,b >"},
 	{"d/a.b\n", "", "-v", "<-v><d/a.b>"},
 }
 
@@ -181,6 +182,7 @@ func TestHeader_takesItsValueOrNone(t *testing.T) {
 		"a --header -- : {x}":            "a -- : b",
 		`a/e --header : --json "{x}"`:    `a/e --json '"b"'`,
 		"a --header --escape @ -- @{x}":  "a -- '{x}' b",
+		"a --header --all-rows":          "a -- b",
 		"a --header --trim lr --tag -k ": "a -- b",
 	} {
 		if got, stderr, err := dryRun(t, "x\nb\n", words(args)...); err != nil || got != "node exec "+want+"\n" || stderr != "" {
@@ -203,7 +205,8 @@ func TestColumns_refuseFlagsThatDoNotFit(t *testing.T) {
 		"a --each - --colsep (":        "missing closing )",
 		"a --each - --csv --colsep ,+": "give one character",
 		`a --each - --csv --colsep "`:  "give one character",
-		"a --each - --trim lr":         "only for columns",
+		"a --each - --trim x":          "no such ends",
+		"a --all-rows":                 "--all-rows is only for --each",
 		"a --each - --csv --trim x":    "no such ends",
 		"a --each - --escape {":        "has a brace",
 		"a --each - --tag -d":          "both -d and --tag",
