@@ -87,27 +87,11 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	if addrs, err := enroll.ParseAddresses(args[0]); err == nil && token == "" && len(l.secret) == 0 {
 		token, l.movedTo = l.savedTokenFor(cmd.Context(), addrs)
 	}
-	find := l.atGateway
-	// Without --ca, only the token can verify a server. A URL with a path may lead to any gateway; commands find out
-	// whether that has a registrar.
-	_, rest, isURL := strings.Cut(strings.TrimRight(args[0], "/"), "://")
-	_, hasPin := enroll.PinIn(token)
-	isServerURL := hasPin && l.ca == "" && !strings.Contains(rest, "/")
-	if !isURL || isServerURL {
-		find = l.atServer
-	}
-	check := checkGateway
+	find, check := l.byToken, checkGateway
 	if len(l.secret) > 0 {
 		find, check = l.bySecret, awaitGateway
 	}
 	name, c, err := find(cmd.Context(), args[0], token)
-	// The tokens of one's own keys have a pin, too, and their gateway enrolls nobody.
-	if err != nil && isURL && isServerURL {
-		if plain, at, urlErr := l.atGateway(cmd.Context(), args[0], token); urlErr == nil && check(cmd.Context(), at) == nil {
-			name, c = plain, at
-			err = nil
-		}
-	}
 	if err == nil {
 		err = check(cmd.Context(), c)
 	}
@@ -128,14 +112,23 @@ func (l *login) run(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// atServer returns a name for the cluster of a server, and how to reach it.
-func (l *login) atServer(ctx context.Context, text, token string) (name string, c logins.Cluster, err error) {
+// byToken returns a name for the cluster at text, and how to reach it.
+func (l *login) byToken(ctx context.Context, text, token string) (name string, c logins.Cluster, err error) {
 	const hintGateway = "a gateway needs its whole URL, like https://tandem.example.com"
+	// Without --ca, only the token can verify a server. A URL with a path may lead to any gateway; commands find out
+	// whether that has a registrar.
+	_, rest, isURL := strings.Cut(strings.TrimRight(text, "/"), "://")
+	_, hasPin := enroll.PinIn(token)
+	hasGatewayFlags := l.ca != "" || len(l.registrars) > 0
+	mayBeServer := hasPin && !hasGatewayFlags && !strings.Contains(rest, "/")
+	if isURL && !mayBeServer {
+		return l.atGateway(text, token)
+	}
 	addrs, err := enroll.ParseServer(text)
 	switch {
 	case err != nil:
 		return "", c, err
-	case l.ca != "" || len(l.registrars) > 0:
+	case hasGatewayFlags:
 		return "", c, cli.Errorf(cli.Usage, hintGateway, "a server needs neither --ca nor --registrar")
 	case ctx.Err() != nil: // It may have ended the search for a saved token.
 		return "", c, context.Cause(ctx)
@@ -150,6 +143,13 @@ func (l *login) atServer(ctx context.Context, text, token string) (name string, 
 		addrs = []string{l.movedTo}
 	}
 	server, err := enroll.Choose(ctx, loginClients(addrs, pin))
+	if err == nil {
+		_, err = server.AwaitInfo(ctx)
+	}
+	// The tokens of one's own keys have a pin, too. Only a server describes its cluster to a client without a token.
+	if isURL && errors.Is(err, enroll.ErrNoEnrolling) {
+		return l.atGateway(text, token)
+	}
 	if err != nil {
 		return "", c, enroll.Explain(err, enroll.Login)
 	}
@@ -217,7 +217,7 @@ func savedCluster(servers []enroll.Server, token, authority string) logins.Clust
 }
 
 // atGateway returns the cluster to save, and a name for it, given the URL of its gateway.
-func (l *login) atGateway(_ context.Context, url, token string) (name string, c logins.Cluster, err error) {
+func (l *login) atGateway(url, token string) (name string, c logins.Cluster, err error) {
 	c = logins.Cluster{Gateway: strings.TrimRight(url, "/"), Registrars: l.registrars, Token: token}
 	for _, text := range append([]string{url}, l.registrars...) {
 		base, err := web.ParseBaseURL(text)
