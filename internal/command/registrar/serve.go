@@ -113,6 +113,9 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	if handoverAddr != "" {
 		return daemon.Explain(daemon.ServeHandover(ctx, s.Config), s.Config)
 	}
+	if err := s.findUserKey(accountHome()); err != nil {
+		return err
+	}
 	s.StateRoots = stateRoots()
 	s.Meters = otelsetup.RegistrarMeters()
 	s.Ready = func(r daemon.Ready) error { return s.announce(cmd.OutOrStdout(), r) }

@@ -41,6 +41,8 @@ type Config struct {
 	// OwnUserOnly refuses the other users of this machine, except root, and their registrars. It is for a registrar
 	// without Keys on the loopback interface.
 	OwnUserOnly bool
+	// UserKey is the secret by which registrars with OwnUserOnly recognize each other. Without it, no other one can join.
+	UserKey []byte
 	// NATSListen is the host:port where the NATS that is started here listens.
 	// If empty, 127.0.0.1:4222.
 	NATSListen string

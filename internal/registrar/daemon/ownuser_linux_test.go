@@ -44,7 +44,8 @@ func TestRegistrar_ownUserOnlyTakesNoRegistrarWithoutItsKey(t *testing.T) {
 
 func TestRegistrar_ownUserOnlyLinksToTheOthersOfItsUser(t *testing.T) {
 	t.Parallel()
-	first := startParts(t, Config{Name: "r1", Gossip: anyPort, OwnUserOnly: true})
-	second := startParts(t, Config{Name: "r2", Gossip: anyPort, Join: []string{first.discovery.GossipAddr()}, OwnUserOnly: true})
+	key := make([]byte, UserKeySize)
+	first := startParts(t, Config{Name: "r1", Gossip: anyPort, OwnUserOnly: true, UserKey: key})
+	second := startParts(t, Config{Name: "r2", Gossip: anyPort, Join: []string{first.discovery.GossipAddr()}, OwnUserOnly: true, UserKey: key})
 	testkit.Eventually(t, "their brokers are linked", func() bool { return second.broker.IsLinked(first.broker.ID()) })
 }
