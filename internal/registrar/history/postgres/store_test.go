@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -333,6 +335,19 @@ func TestParseAddress_takesWhatPgxAndPsqlTake(t *testing.T) {
 	for text, want := range map[string]string{"host=db": `it's\`, "host=db password=own": "own", "postgres://u:?@db/d?": "?", "postgres://db/d?": `it's\`} {
 		if a, err := parseAddress(text, `it's\`); err != nil || a.fresh().Password != want {
 			t.Errorf("with $PGPASSWORD, %s has not the password %s: %v", text, want, err)
+		}
+	}
+}
+
+func TestParseAddress_keepsThePasswordOfAServiceFile(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "services")
+	check(t, os.WriteFile(file, []byte("[shop]\nhost=db\npassword=of-service\n"), 0o600))
+	for _, text := range []string{"service=shop servicefile='" + file + "'", "postgres:///?service=shop&servicefile=" + file} {
+		a, err := parseAddress(text, "")
+		check(t, err)
+		if got := a.fresh().Password; got != "of-service" {
+			t.Errorf("%s has the password %q", text, got)
 		}
 	}
 }
