@@ -15,6 +15,6 @@ pools:
       PYTHONPATH: ../../worker # where worker.py is
       PYTHONDONTWRITEBYTECODE: "1" # Python leaves no cache there
     inherit: [PATH, FILES] # the only variables of the node that the workers get
-    # user: transcoder # needs root; an account that can write to $FILES, but cannot read the node's keys
+    # user: transcoder # needs root; an account that can write to $FILES
     workers: 2
     queue: 100 # jobs that may wait; further clients get status 429 and when to try again

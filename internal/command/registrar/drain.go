@@ -52,7 +52,7 @@ because no job would start until its restart.
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
 		Example: `  tandem drain node-3 --grace 8h --reason "new GPU driver"
-  tandem registrar drain --registrar http://10.0.0.1:8400`,
+  tandem registrar drain --registrar https://10.0.0.1:8400`,
 	}
 	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
 	cmd.Flags().StringVar(&d.node, "node", "", "name or uuid of the node to drain")
@@ -124,7 +124,7 @@ still answers lists. Then stop its process with a signal.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`
-	cmd.Example = "  tandem registrar drain --registrar http://10.0.0.1:8400"
+	cmd.Example = "  tandem registrar drain --registrar https://10.0.0.1:8400"
 	cli.HideFlags(cmd, nodeDrainFlags...)
 	return cmd
 }

@@ -79,7 +79,7 @@ With --nagios, print one line and exit with the code of a monitoring plugin: 0
 OK, 1 WARNING (some are not well), 2 CRITICAL (none answers), 3 UNKNOWN (the
 check could not run).`,
 		Example: `  tandem check && echo well
-  tandem check --registrar http://10.0.0.1:8400,http://10.0.0.2:8400 --nagios`,
+  tandem check --registrar https://10.0.0.1:8400,https://10.0.0.2:8400 --nagios`,
 	}
 	cmd.Flags().BoolVar(&nagios, cli.NagiosFlag, false, "print one line, and exit with the codes of a monitoring plugin")
 	cmd.Flags().BoolVar(&strict, "strict", false, "fail for warnings, too")
