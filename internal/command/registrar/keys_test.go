@@ -3,11 +3,13 @@ package registrar
 import (
 	"bytes"
 	"context"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
 // An interrupted rotation leaves two keys in each file, and prints how to continue.
@@ -34,5 +36,19 @@ func TestKeysRotate_stoppedSaysHowToGoOn(t *testing.T) {
 		if code, stderr := run(t.Context(), step, dir); code != cli.OK {
 			t.Errorf("%s exits %d: %s", step, code, stderr)
 		}
+	}
+}
+
+func TestCreateKeys_bringTLSAndStayOutOfGit(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "keys")
+	if err := createKeys(dir); err != nil {
+		t.Fatal(err)
+	}
+	if certificates, err := keys.OpenServerTLS(dir); err != nil || certificates.Server() == nil {
+		t.Errorf("a server with these keys has no certificate: %v", err)
+	}
+	if text, err := os.ReadFile(filepath.Join(dir, ".gitignore")); !strings.HasSuffix(string(text), "\n*\n") {
+		t.Errorf("git ignores %q, %v", text, err)
 	}
 }
