@@ -5,13 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 )
 
 // A fileCache reads a file only when it has changed, so that a stranger's request costs little (E8). It does without the
 // lock of the directory, so that strangers cannot hold up a revocation.
 type fileCache[T any] struct {
 	mu    sync.Mutex  // Guards what follows, and is held during a read.
-	info  fs.FileInfo // It is nil if the file was missing.
+	info  fs.FileInfo // It is nil if the file was missing, or had not settled.
 	value *T
 }
 
@@ -20,10 +21,30 @@ type fileCache[T any] struct {
 func (c *fileCache[T]) get(dir, name string, read func(dir string) (*T, error)) (*T, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.getLocked(dir, name, read)
+}
+
+// settleTime is the longest time in which a file system gives two writes the same date.
+const settleTime = 2 * time.Second
+
+// getEdited is get for a file that people change in place. An edit may keep its size, and also its date if it follows
+// another closely. So the file is read each time until it has settled.
+func (c *fileCache[T]) getEdited(dir, name string, read func(dir string) (*T, error)) (*T, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := time.Now()
+	value, err := c.getLocked(dir, name, read)
+	if c.info != nil && before.Sub(c.info.ModTime()) <= settleTime {
+		c.info = nil
+	}
+	return value, err
+}
+
+func (c *fileCache[T]) getLocked(dir, name string, read func(dir string) (*T, error)) (*T, error) {
 	info, _ := os.Stat(filepath.Join(dir, name)) // The read reports the error.
-	// Each change replaces the file.
 	isSameFile := info != nil && c.info != nil && os.SameFile(info, c.info)
-	if isSameFile && info.Size() == c.info.Size() && info.ModTime().Equal(c.info.ModTime()) {
+	isAsReadable := isSameFile && info.Mode() == c.info.Mode()
+	if isAsReadable && info.Size() == c.info.Size() && info.ModTime().Equal(c.info.ModTime()) {
 		return c.value, nil
 	}
 	value, err := read(dir)

@@ -47,20 +47,30 @@ func (s *State) AccessOfMachines(owner string) owners.Access {
 	switch {
 	case keys.CheckOwner(owner) != nil:
 		return owners.Closed
-	case slices.Contains(lines, owner) && !slices.Contains(retiredWords, owner):
+	case lines[owner] && !slices.Contains(retiredWords, owner):
 		return owners.Open
 	case s.isLogin(owner):
 		return owners.ClosedLogin
-	case slices.Contains(lines, allOwners):
+	case lines[allOwners]:
 		return owners.Open
 	}
 	return owners.Closed
 }
 
 // ownerLines returns the lines of the file of owners. After an error there are none, and the upkeep reports that.
-func (s *State) ownerLines() []string {
-	lines, _ := readOwners(s.dir)
-	return strings.Fields(lines)
+func (s *State) ownerLines() map[string]bool {
+	lines, err := s.owners.getEdited(s.dir, ownersFile, func(dir string) (*map[string]bool, error) {
+		text, err := readOwners(dir)
+		lines := make(map[string]bool)
+		for line := range strings.FieldsSeq(text) {
+			lines[line] = true
+		}
+		return &lines, err
+	})
+	if err != nil {
+		return nil
+	}
+	return *lines
 }
 
 // checkOwnersAndLogins returns the errors that the update which has returned l has ignored.

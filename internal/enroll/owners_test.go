@@ -1,8 +1,10 @@
 package enroll
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -42,6 +44,46 @@ func TestOwners_E18_serversAgreeOnTheLatestEdit(t *testing.T) {
 	must(0, os.Remove(filepath.Join(a.dir, ownersFile)))
 	must(0, b.Tell(t.Context()))
 	wantOpen(t, "", a, b)
+}
+
+func TestOwners_E18_noEditIsMissed(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, "a", nil).State
+	path := filepath.Join(s.dir, ownersFile)
+	edit := func(text string, at time.Time) {
+		must(0, os.WriteFile(path, []byte(text), 0o600))
+		must(0, os.Chtimes(path, at, at))
+	}
+	// The edits keep the file and its size. The first two also have one date, which is too recent however slow the test is.
+	recent, old := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
+	for i, at := range []time.Time{recent, recent, old, old.Add(time.Minute)} {
+		name := []string{"ann", "shop"}[i%2]
+		edit(fmt.Sprintf("%-4s\n", name), at)
+		wantOpen(t, name, s)
+	}
+	if first := s.ownerLines(); reflect.ValueOf(first).Pointer() != reflect.ValueOf(s.ownerLines()).Pointer() {
+		t.Error("an unchanged file is read again")
+	}
+	edit(strings.Repeat("shop\n", maxOwnersSize), old)
+	wantOpen(t, "", s)
+}
+
+func BenchmarkAccessOfMachines(b *testing.B) {
+	for _, names := range []int{1, 1000} {
+		b.Run(fmt.Sprint(names), func(b *testing.B) {
+			s := must(Create(b.TempDir(), nil))
+			text := "*\n"
+			for i := range names {
+				text += fmt.Sprintln("app-" + fmt.Sprint(i))
+			}
+			old := time.Now().Add(-time.Hour)
+			must(0, writeFile(s.dir, ownersFile, []byte(text)))
+			must(0, os.Chtimes(filepath.Join(s.dir, ownersFile), old, old))
+			for b.Loop() {
+				s.AccessOfMachines("shop")
+			}
+		})
+	}
 }
 
 func TestOwners_E18_anUpgradeAllowsNone(t *testing.T) {

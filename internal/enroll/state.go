@@ -31,6 +31,7 @@ type State struct {
 	stored fileCache[Ledger] // Without its machines.
 	roster fileCache[Roster]
 	logins fileCache[[]string]
+	owners fileCache[map[string]bool]
 	listed fileCache[[]string] // The names in the file of tokens.
 
 	mirror *mirror // It is nil unless the server is a copy without state.
