@@ -131,6 +131,7 @@ func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 	if x.Wave != (identity.UUID{}) {
 		x.findPath(key, events)
 	} else {
+		x.findFailedOpener(key)
 		x.findCause(events)
 	}
 	if x.Of == "cancel" {
@@ -141,6 +142,17 @@ func explain(events []Event, of subject) (x *Explanation, hasEnded bool) {
 		x.Canceller, x.Cause = identity.ActorID{}, ""
 	}
 	return x, true
+}
+
+// findFailedOpener says whose error the Reason of a trace is, because a trace may have the work of several owners.
+func (x *Explanation) findFailedOpener(key *Event) {
+	if x.Of != "trace" || key.Kind != ContextEnded || key.Outcome == OutcomeOK {
+		return
+	}
+	x.Opener = key.Peer
+	if key.Opener {
+		x.Opener = key.Actor
+	}
 }
 
 // cameTooLate reports whether the answer to a request for a cancel was that its context had ended.

@@ -50,10 +50,10 @@ func (g *Gateway) explainID(ctx context.Context, in *explainInput) (*output[api.
 	switch {
 	case err == nil:
 		if client.Owner == "" {
-			viewer.Of(ctx).KeepOwnReasons(x, func(owner string) (*journal.Explanation, error) {
+			viewer.Of(ctx).KeepOwnReasons(x, in.ID, func(id, owner string) (*journal.Explanation, error) {
 				own := client
 				own.Owner = owner
-				return own.Explain(ctx, in.ID)
+				return own.Explain(ctx, id)
 			})
 		}
 		details, incomplete := detailReader(ctx, client).Read(ctx, x)

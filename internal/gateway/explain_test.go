@@ -102,6 +102,52 @@ func TestExplain_aChosenIDRevealsNothingOfOthers(t *testing.T) {
 	}
 }
 
+func TestExplain_givesOwnersTheReasonsOfTheirCancelsAndTraces(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{Tokens: people(t)})
+	newTrace := func() (id, header string) {
+		id = strings.ReplaceAll(identity.New().String(), "-", "")
+		return id, "traceparent: 00-" + id + "-00f067aa0ba902b7-01"
+	}
+	wantReason := func(id, reason string) {
+		t.Helper()
+		for _, who := range []string{"admin", "dora"} {
+			testkit.Eventually(t, who+"'s reason for "+id, func() bool {
+				_, body := w.do("GET", pathExplain+id, "", as(who))
+				return strings.Contains(body, reason)
+			})
+		}
+		w.lacks(w.expect(200, "", "GET "+pathExplain+id, "", as("observe")), reason)
+	}
+	trace, header := newTrace()
+	hers := w.detach("repeat", "0", as("dora"), header)
+	w.expect(200, "", "DELETE "+hers+"?reason=private", "", as("admin"), header)
+	x, _ := w.explained(hers, "admin")
+	wantReason(x.Wave.String(), "private")
+	wantReason(trace, "private")
+
+	// The same ids give her nothing of other work.
+	trace, header = newTrace()
+	his := w.detach("repeat", "0", as("bob"), header)
+	w.expect(200, "", "DELETE "+his+"?reason=secret", "", as("admin"), header)
+	x, _ = w.explained(his, "admin")
+	own := w.detach("repeat", "0", as("dora"), header)
+	w.expect(200, "", "DELETE "+own+"?reason=other&wave="+x.Wave.String(), "", as("cancel"), header)
+	w.explained(own, "dora")
+	for _, id := range []string{x.Wave.String(), trace} {
+		_, body := w.explained(id, "dora")
+		w.lacks(body, "secret")
+	}
+}
+
+func TestExplain_showsReasonsWhereThereAreNoTokens(t *testing.T) {
+	t.Parallel()
+	w := newRegistered(t, Config{})
+	run := w.detach("repeat", "0", "Authorization: Bearer alice~local")
+	w.expect(200, "", "DELETE "+run+"?reason=typo", "", "Authorization: Bearer alice~local")
+	w.expect(200, "typo", "GET "+run, "")
+}
+
 func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
 	t.Parallel()
 	w := newRegistered(t, Config{Tokens: people(t)})

@@ -62,7 +62,7 @@ func (e *Explainer) Explain(ctx context.Context, id string, rights Rights) (*jou
 		return nil, err
 	}
 	if rights.Sees == "" {
-		rights.Viewer.KeepOwnReasons(x, func(owner string) (*journal.Explanation, error) { return e.ExplainAmong(ctx, id, owner) })
+		rights.Viewer.KeepOwnReasons(x, id, func(id, owner string) (*journal.Explanation, error) { return e.ExplainAmong(ctx, id, owner) })
 		return x, nil
 	}
 	if x = viewer.ExplanationFor(rights.Sees, x); x == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
+	"github.com/tandem-actors/tandem/internal/viewer"
 	"github.com/tandem-actors/tandem/journal"
 )
 
@@ -87,6 +88,23 @@ func TestListCancels_findsThoseOfOlderRuns(t *testing.T) {
 	s.listCancels(x, all)
 	if len(x.Cancels) != 2 || x.Cancels[0].Canceller.Name != "ann" || x.Cancels[1].Runs != maxBatchRuns {
 		t.Errorf("got %+v", x.Cancels)
+	}
+}
+
+// Otherwise eve would read the reasons of ann's older runs, after adding enough runs to ann's batch.
+func TestExplainBatch_ofSeveralOwnersHasNoOpenerHoweverLarge(t *testing.T) {
+	t.Parallel()
+	for older, want := range map[string]string{"ann": "", "eve/x": "eve"} {
+		batch := identity.New()
+		history := &shelf{runs: []journal.Run{{ID: identity.UUID{1}, Batch: batch, By: older, State: journal.RunCanceled, Reason: "WHY"}}}
+		for range maxBatchRuns {
+			history.runs = append(history.runs, journal.Run{ID: identity.New(), Batch: batch, By: "eve", State: journal.RunOK})
+		}
+		s := search{Explainer: &Explainer{Runs: history.Find}}
+		x := s.explainBatch(s.readBatch(batch))
+		if len(x.Cancels) != 1 || viewer.SubjectOf(x).Name != want {
+			t.Errorf("with an older run of %s, the cancels %+v belong to %v", older, x.Cancels, viewer.SubjectOf(x))
+		}
 	}
 }
 

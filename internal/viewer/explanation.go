@@ -28,17 +28,49 @@ func ExplanationFor(owner string, x *journal.Explanation) *journal.Explanation {
 	return &seen
 }
 
-// KeepOwnReasons corrects x, which was made from the events of all owners, if it says that a cancel has ended the work
+// An OwnExplainer explains id from the work of owner alone.
+type OwnExplainer func(id, owner string) (*journal.Explanation, error)
+
+// KeepOwnReasons corrects x, which explains id from the events of all owners, if it says that a cancel has ended the work
 // of v. That work may have named the job of another owner as its parent, which gives no right to the reasons of that
 // job. So x gets those that explain finds among the events of v alone.
-func (v Viewer) KeepOwnReasons(x *journal.Explanation, explain func(owner string) (*journal.Explanation, error)) {
+func (v Viewer) KeepOwnReasons(x *journal.Explanation, id string, explain OwnExplainer) {
 	isStoppedByOther := x.Wave != identity.UUID{} && !v.Is(x.Origin.Name)
-	if v.ReadsAll() || !isStoppedByOther || !v.Reads(SubjectOf(x).Name) {
+	if v.ReadsAll() || !isStoppedByOther {
 		return
 	}
-	x.Reason, x.Cause = "", ""
-	if own, err := explain(v.name); err == nil {
-		x.Reason, x.Cause = own.Reason, own.Cause
+	switch {
+	case x.Of == "cancel" || x.Of == "trace":
+		v.addOwnReasons(x, explain)
+	case v.Reads(SubjectOf(x).Name):
+		x.Reason, x.Cause = "", ""
+		if own, err := explain(id, v.name); err == nil {
+			x.Reason, x.Cause = own.Reason, own.Cause
+		}
+	}
+}
+
+// maxOwnWork is how many runs and requests of a viewer are explained at most, in search of the reason of a cancel.
+const maxOwnWork = 3
+
+// addOwnReasons gives x, which is about a whole cancel or trace, the reasons that some work of v on its path was told, and
+// names that work as its Opener. Without such work, x has no owner, and [Show] hides its reasons.
+func (v Viewer) addOwnReasons(x *journal.Explanation, explain OwnExplainer) {
+	var work []identity.ActorID
+	for _, s := range x.Path {
+		for _, a := range []identity.ActorID{s.By, s.Actor} { // Runs and requests have the name of their owner.
+			if len(work) < maxOwnWork && v.Reads(a.Name) && !slices.Contains(work, a) {
+				work = append(work, a)
+			}
+		}
+	}
+	for _, a := range work {
+		own, err := explain(a.UUID.String(), v.name)
+		if err == nil && own.Wave == x.Wave {
+			x.Opener, x.Reason = a, own.Reason
+			x.Cause = own.Cause
+			return
+		}
 	}
 }
 

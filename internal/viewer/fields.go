@@ -98,6 +98,9 @@ func ownerOf(record any) (name string, ok bool) {
 	case *queue.ScheduleState:
 		return r.Owner, true
 	case *journal.Explanation:
+		if r.Of == "cancel" && !r.Opener.IsZero() { // Its reasons are from that work; see [Viewer.KeepOwnReasons].
+			return r.Opener.Name, true
+		}
 		return SubjectOf(r).Name, true
 	case *journal.Event:
 		return cancels.StarterOf(r).Name, true

@@ -60,18 +60,42 @@ func TestShow_givesAReasonToThoseWhomItInvolves(t *testing.T) {
 		if text, _ := json.Marshal(Show(Viewer{others: content}, tt.record)); !strings.Contains(string(text), why) {
 			t.Errorf("%s: an admin gets %s", name, text)
 		}
+		// Without tokens, nobody has a name. The end of a term is content, and no reason.
+		_, isContent := tt.record.(lease.Lease)
+		if text, _ := json.Marshal(Show(Viewer{hasNoOwners: true}, tt.record)); strings.Contains(string(text), why) == isContent {
+			t.Errorf("%s: a client of a server without tokens gets %s", name, text)
+		}
+	}
+}
+
+func TestShow_givesTheErrorOfATraceToTheOwnerOfThatWork(t *testing.T) {
+	t.Parallel()
+	ann, pool := identity.ActorID{Name: "ann/x", UUID: identity.New()}, identity.ActorID{Name: "bob", UUID: identity.New()}
+	for _, e := range []journal.Event{{Actor: pool, Peer: ann}, {Actor: ann, Peer: pool, Opener: true}} {
+		e.Kind, e.Context = journal.ContextEnded, identity.New()
+		e.Outcome, e.Reason = "error", "WHY"
+		e.Trace = journal.TraceID(identity.New())
+		x, err := journal.Explain([]journal.Event{e}, e.Trace.String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for login, want := range map[string]string{"ann": "WHY", "bob": ""} {
+			if got := Show(Viewer{name: login, readsOwn: true}, x).Reason; got != want {
+				t.Errorf("%s reads %q in %+v", login, got, x)
+			}
+		}
 	}
 }
 
 func TestKeepOwnReasons_takesThemFromTheWorkOfTheViewerAlone(t *testing.T) {
 	t.Parallel()
 	const parent = "its parent was canceled"
-	own := func(owner string) (*journal.Explanation, error) {
+	own := func(_, owner string) (*journal.Explanation, error) {
 		return &journal.Explanation{Reason: parent, Cause: parent + " for " + owner}, nil
 	}
 	for v, want := range map[Viewer]string{{name: "ann", readsOwn: true}: parent + " for ann", {others: content}: "WHY"} {
 		x := &journal.Explanation{Of: "context", Opener: identity.ActorID{Name: "ann"}, Wave: identity.New(), Reason: "WHY", Cause: "WHY"}
-		v.KeepOwnReasons(x, own)
+		v.KeepOwnReasons(x, x.ID, own)
 		if x.Cause != want || !strings.HasPrefix(want, x.Reason) {
 			t.Errorf("%+v gets %q and %q, want %q", v, x.Reason, x.Cause, want)
 		}

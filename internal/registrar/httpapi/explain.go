@@ -52,7 +52,7 @@ func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explain
 		return nil, lookup.RegistrarExplain.Problem(err)
 	}
 	if owner == "" {
-		viewer.Of(ctx).KeepOwnReasons(explanation, func(me string) (*journal.Explanation, error) { return s.explainer.ExplainAmong(ctx, in.ID, me) })
+		viewer.Of(ctx).KeepOwnReasons(explanation, in.ID, func(id, me string) (*journal.Explanation, error) { return s.explainer.ExplainAmong(ctx, id, me) })
 	}
 	reader := lookup.DetailReader{
 		Rights:  lookup.Rights{Sees: owner, Viewer: viewer.Of(ctx)},
