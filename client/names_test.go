@@ -18,11 +18,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/nodebackend"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
+	"github.com/tandem-actors/tandem/internal/job/tied"
 	"github.com/tandem-actors/tandem/internal/testkit"
+	"github.com/tandem-actors/tandem/journal"
 )
 
 // machines returns a node that asks a server to carry out its requests, and one with a backend and a manager of its own.
@@ -112,6 +115,100 @@ func TestNames_Q39ACancelOfAWaitingRunNamesNoLoginWithoutProof(t *testing.T) {
 	hers := must(double.Queue(ctx, w.client(t, "alice").Named("jobs"), 1, options{Delay: time.Hour}))(t)
 	must(w.machine(t, "alice").StopID(cluster.OnBehalfOf(ctx, "vera"), hers.ID(), nil))(t)
 	equal(t, must(hers.Info(ctx))(t).Canceller.Name, "unverified:alice/vera")
+}
+
+// runOf returns the record of the run with that id, as n finds it.
+func runOf(t *testing.T, n *cluster.Node, id string) (run journal.Run) {
+	t.Helper()
+	testkit.Retry(t, func() (err error) {
+		run, err = runs.Client{Node: n}.Find(testkit.Soon(t), id)
+		return err
+	})
+	return run
+}
+
+// wantCanceller waits for the end of the run with that id.
+func (w *world) wantCanceller(t *testing.T, id, want string) {
+	t.Helper()
+	var run journal.Run
+	testkit.Eventually(t, "the end of the run", func() bool {
+		run = runOf(t, w.Node(), id)
+		return run.IsOver()
+	})
+	equal(t, run.Canceller.Name, want)
+}
+
+func TestNames_M9_aCancelOfARunningRunNamesNoLoginWithoutProof(t *testing.T) {
+	t.Parallel()
+	w, ctx := newWorld(t), testkit.Soon(t)
+	alice, machine := w.client(t, "alice").Named("jobs"), w.machine(t, "alice")
+	atManager := func(n *cluster.Node, name string) func(journal.Run) error {
+		return func(run journal.Run) error {
+			return errOf(runs.CancelRun.Call(n.As(ctx, name, identity.New()), n.Service(run.Node, runs.Service), runs.Cancellation{ID: run.ID}))
+		}
+	}
+	atWork := func(n *cluster.Node, ctx context.Context, cause error) func(journal.Run) error {
+		return func(run journal.Run) error { return errOf(n.StopID(ctx, run.ID.String(), cause)) }
+	}
+	invented := &cluster.Canceled{Canceller: identity.ActorID{Name: "alice", UUID: identity.New(), Node: w.Node().ID().Node}}
+	for i, c := range []struct {
+		cancel func(journal.Run) error
+		want   string
+	}{
+		{atManager(machine, "alice"), "unverified:alice"},
+		{atManager(machine, "cleanup"), "cleanup"},
+		{atManager(w.Node(), "alice"), "alice"},
+		{atWork(machine, cluster.OnBehalfOf(ctx, "vera"), nil), "unverified:alice/vera"},
+		{atWork(machine, ctx, invented), "unverified:alice"},
+		{atWork(w.Node(), w.Node().As(ctx, "alice", identity.New()), nil), "alice"},
+	} {
+		key := fmt.Sprint("run", i)
+		hers := must(hang.Queue(ctx, alice, key, options{}))(t)
+		testkit.Receive(t, "the handler", w.hanging(key))
+		var run journal.Run
+		testkit.Eventually(t, "the start of the run", func() bool {
+			run = runOf(t, w.Node(), hers.ID())
+			return run.State == journal.RunRunning
+		})
+		wantIs(t, c.cancel(run), nil)
+		w.wantCanceller(t, hers.ID(), c.want)
+	}
+}
+
+func TestNames_Q39AMachinePassesOnTheCancellerOfItsJob(t *testing.T) {
+	t.Parallel()
+	w, ctx := newWorld(t), testkit.Soon(t)
+	alice, machine := w.client(t, "alice"), w.machines(t, "worker")[1]
+	w.client(t, "bob")
+	jobs := must(parent.Provide(machine))(t)
+	wantIs(t, tied.Provide(machine), nil)
+	job, children := parent.Job{ID: identity.New(), Node: machine.ID().Node.Name}, make(chan string, 2)
+	must(machine.Spawn(ctx, "parent", double.Serve(func(ctx context.Context, _ int) (int, error) {
+		jobs.Add(ctx, job.ID) // It stays, so that a watch may also come after the end of the job.
+		for i, o := range []options{{Delay: time.Hour}, {}} {
+			child, err := hang.Queue(ctx, machine.Named("jobs"), fmt.Sprint("child", i), o)
+			if err != nil {
+				return 0, err
+			}
+			children <- child.ID()
+		}
+		<-ctx.Done()
+		return 0, context.Cause(ctx)
+	})))(t)
+	root := must(double.Queue(ctx, alice.Named("parent"), 1, options{}))(t)
+	ids := []string{testkit.Receive(t, "the waiting run", children), testkit.Receive(t, "the running run", children)}
+	testkit.Receive(t, "its handler", w.hanging("child1"))
+	must(runs.Client{Node: w.Node()}.Cancel(w.Node().As(ctx, "bob", identity.New()), runOf(t, w.Node(), root.ID()), ""))(t)
+	w.wantCanceller(t, root.ID(), "bob")
+	for _, id := range ids {
+		call := tied.Call{Run: runOf(t, machine, id), Job: job}
+		testkit.Eventually(t, "the cancel by the watch", func() bool {
+			call.WatchAt(machine, machine.ID().Node)() // Its end makes it look at the job.
+			run := runOf(t, w.Node(), id)
+			return run.IsOver()
+		})
+		w.wantCanceller(t, id, "bob")
+	}
 }
 
 func TestNames_M9_nodesRefuseTheNameOfALoginFromAMachine(t *testing.T) {

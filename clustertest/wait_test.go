@@ -18,13 +18,14 @@ import (
 func (s *shop) questionsDuring(f func()) (awaits int, others []string) {
 	var mu sync.Mutex
 	q := queue.ClientOf(s.front.Journal())
-	prefix := strings.TrimSuffix(queue.Subject(q.Realm), "queue")
+	prefix, _, _ := strings.Cut(queue.AllSubjects(q.Realm), "reg.")
 	stop, err := q.Bus.Subscribe(prefix+">", "", func(subject, _ string, data []byte) {
 		mu.Lock()
 		defer mu.Unlock()
-		topic, _, _ := strings.Cut(strings.TrimPrefix(subject, prefix), ".")
+		topic, _, _ := strings.Cut(strings.TrimPrefix(subject, prefix+"api."), ".")
+		_, isToQueue := queue.SenderOf(q.Realm, subject)
 		r, _, _ := queue.DecodeRequest(data)
-		if _, isAwait := r.(*queue.Await); isAwait && topic == "queue" {
+		if _, isAwait := r.(*queue.Await); isAwait && isToQueue {
 			awaits++
 		} else if slices.Contains([]string{"ids", "runs", "history"}, topic) {
 			others = append(others, topic)

@@ -93,12 +93,12 @@ func (d nodeDoor) AddPrivate(isPrivate func(identity.ActorID) bool) {
 
 // Queue returns the client with which the node reaches the queue of the registrars. The first call makes it with create.
 // The node must be served.
-func (d nodeDoor) Queue(create func(bus Bus, realm string) any) any {
+func (d nodeDoor) Queue(create func(bus Bus, realm string, node identity.UUID) any) any {
 	n := d.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.queue == nil {
-		n.queue = create(n.bus, n.realm)
+		n.queue = create(n.bus, n.realm, n.id.UUID)
 	}
 	return n.queue
 }

@@ -39,7 +39,7 @@ type Bus interface {
 //	tandem.<realm>.api.work              asks a registrar for all work that runs or waits
 //	tandem.<realm>.api.runs              asks a registrar of any release for runs
 //	tandem.<realm>.api.history           asks a registrar for runs, a record or a key
-//	tandem.<realm>.api.queue             asks the dispatcher of the queue, see package queue
+//	tandem.<realm>.reg.in.queue.<node>   asks the dispatcher of the queue, see package queue
 //	tandem.<realm>.n.<node>.queue        its notices
 //	tandem.<realm>.api.<name>_all        asks all registrars, after the one that got the question was slow
 //	tandem.<realm>.n.<node>.votes        answers of registrars to the node's claims of keys

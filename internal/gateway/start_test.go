@@ -100,7 +100,7 @@ func TestRuns_aKeyRepeatsTheFailureOfItsStart(t *testing.T) {
 type busWithoutQueue struct{ *transport.NATS }
 
 func (b busWithoutQueue) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
-	if subject != queue.Subject("") {
+	if _, isToQueue := queue.SenderOf("", subject); !isToQueue {
 		return b.NATS.Request(ctx, subject, data)
 	}
 	<-ctx.Done()
@@ -133,7 +133,7 @@ func (b *busThatLosesARun) Request(ctx context.Context, subject string, data []b
 	request, _, _ := queue.DecodeRequest(data) // Other subjects have other messages.
 	_, isLost := request.(*queue.Add)
 	if b.losesSearch {
-		isLost = subject == queue.Subject(identity.DefaultRealm)
+		_, isLost = queue.SenderOf(identity.DefaultRealm, subject)
 	}
 	if !isLost || b.hasLost.Swap(true) {
 		return b.NATS.Request(ctx, subject, data)

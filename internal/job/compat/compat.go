@@ -26,8 +26,6 @@ const (
 	askTimeout = 300 * time.Millisecond
 	// settleTime is enough for NATS servers that have just met to exchange their subscriptions.
 	settleTime = 200 * time.Millisecond
-	// previousLevel is the level of the queue's protocol in [release.Previous].
-	previousLevel = 4
 	// maxCallers limits the nodes that a [Callers] remembers. Then it forgets all.
 	maxCallers = 4096
 )
@@ -42,7 +40,7 @@ func HasOldRegistrars(ctx context.Context, bus journal.Bus, realm string, self i
 	if _, err := owners.Ask(limited, bus, realm, self, ""); !errors.Is(err, fault.ErrUnreachable) {
 		return false
 	}
-	r := registrars{bus, cmp.Or(realm, identity.DefaultRealm)}
+	r := registrars{bus, cmp.Or(realm, identity.DefaultRealm), self}
 	// The second look rules out a registrar that is starting or stopping.
 	return r.lookOld(ctx) && sleep.For(ctx, settleTime) == nil && r.lookOld(ctx)
 }
@@ -51,27 +49,22 @@ func HasOldRegistrars(ctx context.Context, bus journal.Bus, realm string, self i
 type registrars struct {
 	bus   release.Bus
 	realm string
+	self  identity.UUID
 }
 
-func (r registrars) ask(ctx context.Context, topic string, data []byte) ([]byte, error) {
+func (r registrars) ask(ctx context.Context, subject string, data []byte) error {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
-	return r.bus.Request(ctx, namespace.Of(r.realm)+"api."+topic, data)
+	_, err := r.bus.Request(ctx, subject, data)
+	return err
 }
 
-// lookOld pings the queue, and reports whether the result is that of an old release. Releases 0.4 and 0.5 answer with
-// a low level of the protocol. Earlier ones do not listen at all, but unlike a registrar in a user's program, they list
-// actors.
+// lookOld pings the queue, and reports whether the result is that of an old release. Those do not listen there, but unlike
+// a registrar in a user's program, they list actors.
 func (r registrars) lookOld(ctx context.Context) bool {
-	data, err := r.ask(ctx, "queue", queue.EncodeRequest(queue.Ping{}, time.Time{}))
-	// ErrUnreachable means that nobody listens.
-	if errors.Is(err, fault.ErrUnreachable) {
-		// Any reply proves that actors are listed, so the name does not matter.
-		_, err := r.ask(ctx, "list", []byte(`{"name": "nobody"}`))
-		return err == nil
-	}
-	var answer queue.Answer
-	return err == nil && queue.Unmarshal(data, &answer) == nil && answer.Level < previousLevel
+	err := r.ask(ctx, queue.Subject(r.realm, r.self), queue.EncodeRequest(queue.Ping{}, time.Time{}))
+	// ErrUnreachable means that nobody listens. Any reply proves that actors are listed, so the name does not matter.
+	return errors.Is(err, fault.ErrUnreachable) && r.ask(ctx, namespace.Of(r.realm)+"api.list", []byte(`{"name": "nobody"}`)) == nil
 }
 
 // Callers checks the callers of the endpoints that start runs. It refuses only releases without services, in which no

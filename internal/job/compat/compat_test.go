@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/compat"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -49,8 +48,8 @@ func TestHasOldRegistrars_needsProof(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			bus := busFunc(func(_ context.Context, subject string, _ []byte) ([]byte, error) {
 				_, api, _ := strings.Cut(subject, ".api.")
-				if strings.Contains(subject, ".reg.in.owner.") {
-					api = "owner"
+				if _, rest, ok := strings.Cut(subject, ".reg.in."); ok {
+					api, _, _ = strings.Cut(rest, ".")
 				}
 				if api == "owner" && answers[api] == nil {
 					return nil, nobody
@@ -61,23 +60,6 @@ func TestHasOldRegistrars_needsProof(t *testing.T) {
 			})
 			if got := compat.HasOldRegistrars(t.Context(), requestBus{request: bus}, "", identity.New()); got != (name == "old") {
 				t.Errorf("%s: got %t", name, got)
-			}
-		})
-	}
-}
-
-func TestHasOldRegistrars_goesByTheLevelOfTheQueue(t *testing.T) {
-	t.Parallel()
-	for level, want := range map[int]bool{0: true, 3: true, queue.Level: false, queue.Level + 1: false} {
-		synctest.Test(t, func(t *testing.T) {
-			bus := busFunc(func(_ context.Context, subject string, _ []byte) ([]byte, error) {
-				if subject != queue.Subject("") {
-					return nil, fault.ErrUnreachable
-				}
-				return queue.Marshal(queue.Answer{Level: level}), nil
-			})
-			if got := compat.HasOldRegistrars(t.Context(), requestBus{request: bus}, "", identity.New()); got != want {
-				t.Errorf("level %d: got %t", level, got)
 			}
 		})
 	}

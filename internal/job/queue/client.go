@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -17,11 +18,25 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/link/oversize"
+	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 	"github.com/tandem-actors/tandem/journal"
 )
 
-// Subject returns where requests go.
-func Subject(realm string) string { return prefix(realm) + "api.queue" }
+// Subject returns where the node sender sends its requests. A broker with keys lets no node name another there. Only registrars
+// can use the zero id.
+func Subject(realm string, sender identity.UUID) string {
+	return goworker.QueueSubject(realm, sender.String())
+}
+
+// AllSubjects returns the pattern that matches the [Subject] of each sender.
+func AllSubjects(realm string) string { return goworker.QueueSubject(realm, "*") }
+
+// SenderOf returns the sender that subject names. ok is false if that is no [Subject] of realm.
+func SenderOf(realm, subject string) (sender identity.UUID, ok bool) {
+	id, ok := strings.CutPrefix(subject, goworker.QueueSubject(realm, ""))
+	ok = ok && sender.UnmarshalText([]byte(id)) == nil
+	return sender, ok
+}
 
 // NoticeSubject returns where a node gets its notices.
 func NoticeSubject(realm string, node identity.UUID) string {
@@ -129,6 +144,7 @@ const (
 type Client struct {
 	Bus   journal.Bus
 	Realm string
+	Node  identity.UUID // The sender. It is zero for a registrar.
 
 	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
 	level    atomic.Int64              // That of the last answer.
@@ -202,7 +218,7 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a Answer, err error) {
 	ctx, stop := lag.WithTimeout(ctx, timeout)
 	defer stop()
-	data, err := c.Bus.Request(ctx, Subject(c.Realm), EncodeRequest(r, time.Now()))
+	data, err := c.Bus.Request(ctx, Subject(c.Realm, c.Node), EncodeRequest(r, time.Now()))
 	// An exchange is a node's request for runs to work on.
 	if _, isExchange := r.(*Exchange); isExchange && err == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = ctx.Err() // The node has stalled, and may have missed cancels of the runs that it was given.

@@ -34,7 +34,7 @@ func TestDeclaration_keepsTheMessagesOfRelease060(t *testing.T) {
 	if got, err := d.Send(t.Context(), bus, ""); err != nil || got.Invalid["mail"] != "typo" {
 		t.Errorf("the program gets %+v, %v", got, err)
 	}
-	if bus.subject != queue.Subject("") || !bytes.HasSuffix(bus.request, queue.Marshal(map[int]any{42: d})[1:]) {
+	if bus.subject != queue.Subject("", d.Node.UUID) || !bytes.HasSuffix(bus.request, queue.Marshal(map[int]any{42: d})[1:]) {
 		t.Errorf("the program sends %x to %s, want the declaration under the key 42", bus.request, bus.subject)
 	}
 	request, sent, err := queue.DecodeRequest(bus.request)

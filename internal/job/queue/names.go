@@ -83,6 +83,22 @@ func (c *Client) CheckName(ctx context.Context, self identity.UUID, q NameQuesti
 	return nil
 }
 
+// Believes reports whether the canceller that q is about may be recorded as it is. self is the node of c. A cancel must not
+// wait long, and most names are no logins. So the result is true if no server answers at all.
+func (c *Client) Believes(ctx context.Context, self identity.UUID, q NameQuestion) bool {
+	if _, isFresh := c.passed.find(namedCaller{q.Asker, q.Owner}); isFresh {
+		return true
+	}
+	q.IsCanceller = true
+	limited, stop := lag.WithTimeout(ctx, AnswerTimeout)
+	defer stop()
+	answer, err := c.askAboutName(limited, self, &q)
+	if answer == AnyName { // Other answers are not kept, because they must not let a call pass during an outage.
+		c.passed.add(namedCaller{node: q.Asker}, 0)
+	}
+	return err == nil || answer != NeedsARun
+}
+
 // askAboutName asks the registrars until ctx is done, and then the dispatcher if they leave the answer to that.
 func (c *Client) askAboutName(ctx context.Context, self identity.UUID, q *NameQuestion) (NameAnswer, error) {
 	for {
@@ -90,7 +106,7 @@ func (c *Client) askAboutName(ctx context.Context, self identity.UUID, q *NameQu
 		data, err := c.Bus.Request(try, NameSubject(c.Realm, self.String()), Marshal(q))
 		stop()
 		switch answer := NameAnswer(data); {
-		case answer == NeedsARun && q.Job == "":
+		case answer == NeedsARun && q.Job == "" && !q.IsCanceller:
 			return answer, &RefusedError{ForeignName, WhyForeignName(q.Owner)}
 		case answer == NeedsARun:
 			_, err = c.Ask(ctx, q)

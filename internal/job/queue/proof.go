@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -45,10 +46,22 @@ func WhyForeignName(owner string) string {
 }
 
 // A NameQuestion asks whether the node Asker may act as Owner. Any registrar answers it at [NameSubject] with a [NameAnswer].
-// As a [Request], it asks the dispatcher only whether Job has a queued run of Owner that a node has.
+// As a [Request], it asks the dispatcher only what the runs in the queue prove.
 type NameQuestion struct {
 	Proof
 	Owner string `cbor:"4,keyasint"`
+	// IsCanceller says that Asker only names Owner as the canceller of Run, or of a batch if that is zero.
+	IsCanceller bool          `cbor:"5,keyasint,omitempty"`
+	Run         identity.UUID `cbor:"6,keyasint,omitzero"`
+}
+
+// Unverified returns what is recorded for a canceller whom a machine has named without proof. No token has a colon.
+func Unverified(name string) string {
+	const mark = "unverified:"
+	if len(mark+name) > identity.MaxName {
+		name = spread.OwnerOf(name)
+	}
+	return mark + name
 }
 
 // A NameAnswer says what a registrar knows about a [NameQuestion].

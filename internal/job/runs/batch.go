@@ -191,6 +191,7 @@ func hasLeftovers(list *journal.RunList, silent map[identity.NodeID]bool) bool {
 // cancelBatchOn sends request to the run managers of all nodes at once, and returns what they have canceled. It
 // adds the nodes that fail to silent.
 func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, silent map[identity.NodeID]bool) (sum queue.Answer, overdue error) {
+	request.Proof = queue.ProofOf(ctx)
 	var mu sync.Mutex // Guards silent and the results.
 	var wg sync.WaitGroup
 	for _, node := range nodes {

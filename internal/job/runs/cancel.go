@@ -169,6 +169,7 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 // link, and cancels the work directly if the manager is too busy to answer.
 func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
 	ctx = telemetry.Extract(ctx, request.Span)
+	request.Proof = queue.ProofOf(ctx)
 	manager := c.Node.Service(run.Node, Service)
 	now, err := CancelRun.Call(ctx, manager, request)
 	switch {

@@ -164,7 +164,8 @@ type Cancellation struct {
 	Wave identity.UUID    `cbor:",omitzero"`
 	// Span is the latest span of the cancel. It travels as the trace of the call, because managers of the previous
 	// release refuse unknown fields.
-	Span telemetry.Carrier `cbor:"-" json:"-"`
+	Span  telemetry.Carrier `cbor:"-" json:"-"`
+	Proof queue.Proof       `cbor:",omitzero"`
 }
 
 // Cause returns the cause with which to cancel the work. ctx is that of the endpoint that has received c. Unless c is
@@ -185,7 +186,8 @@ type BatchCancellation struct {
 	Reason string `cbor:",omitempty"`
 	Kill   bool   `cbor:",omitempty"`
 	// Wave is the id of the cancel.
-	Wave identity.UUID `cbor:",omitzero"`
+	Wave  identity.UUID `cbor:",omitzero"`
+	Proof queue.Proof   `cbor:",omitzero"`
 }
 
 // forRegistrars returns b in the form that registrars take.

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/journal"
@@ -107,7 +108,8 @@ func Provide(n *cluster.Node) error {
 	return n.Offer(service, watch.Serve(func(ctx context.Context, s *cluster.Child[cluster.None, cluster.None, cluster.None], c Call) (none cluster.None, err error) {
 		// Until end is called, the run is canceled if the job is canceled or fails. The process that asked, the
 		// follower, keeps the stream open while it reads the run.
-		end := c.Watch(n.As(context.Background(), c.Run.By, identity.New()), n, w)
+		asJob := queue.WithProof(context.Background(), queue.Proof{Job: c.Run.Ancestors}) // A machine needs it to name the canceller.
+		end := c.Watch(n.As(asJob, c.Run.By, identity.New()), n, w)
 		err = s.Started(ctx, none)
 		for _, broken := range s.All(ctx) { // The follower sends nothing.
 			err = broken

@@ -169,13 +169,13 @@ func nodeAccess(realm string, node identity.UUID) *broker.Access {
 			all + "n.*.dat." + id,  // Data for other nodes.
 			all + "n.*.probe",      // Liveness probes of other nodes.
 			all + "reg.log." + id,  // The node's own registrations.
-			all + "reg.in.*." + id, // Heartbeats and snapshots for one registrar, and requests to reserve names.
+			all + "reg.in.*." + id, // Heartbeats and snapshots for one registrar, and requests about names and to the queue.
 			// Lookups of actors and of gossip addresses, and reports that a node or an actor seems to be gone.
 			all + "reg.query", all + "reg.ring", all + "reg.evidence",
 			all + "events." + id, // The node's journal events.
 			// Whether a server can serve.
 			fitness.Realm(realm).Questions("*"),
-			// Requests to the registrars' services, such as the queue and the history.
+			// Requests to the registrars' services, such as the history.
 			all + "api.*",
 			transport.InboxPrefix + ">", // Replies.
 		},

@@ -140,6 +140,48 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 	}
 }
 
+func TestMachine_M1_sendsToTheQueueOnlyAsItself(t *testing.T) {
+	t.Parallel()
+	p := startServerPair(t)
+	trusted := node(t, cluster.Config{Name: "trusted", Join: p.urls[0], Keys: p.shared})
+	status := func(c *queue.Client) error {
+		_, err := c.Ask(testkit.Soon(t), queue.StatusQuery{})
+		return err
+	}
+	testkit.Retry(t, func() error { return status(queue.ClientOf(trusted.Journal())) })
+	ring, err := keys.OpenKeyring(p.own, keys.Node)
+	if err != nil {
+		t.Fatal(err)
+	}
+	connect := func() (*transport.NATS, identity.UUID) {
+		login := ring.Login(keys.Node, "default", keys.NewNodeKey())
+		bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: p.urls[1], Login: login})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = bus.Close() })
+		return bus, login.UUID()
+	}
+	bus, self := connect()
+	testkit.Retry(t, func() error {
+		if err := status(&queue.Client{Bus: bus, Node: self}); !queue.IsRefused(err, queue.NotAllowed) {
+			return fmt.Errorf("a machine asks for the status of the queue: %w", err)
+		}
+		return bus.Denied()
+	})
+	for what, subject := range map[string]string{
+		"a trusted node":    queue.Subject("", trusted.ID().Node.UUID),
+		"another machine's": queue.Subject("", self),
+		"a registrar":       queue.Subject("", identity.UUID{}),
+		"everybody":         queue.AllSubjects(""),
+		"nobody":            strings.TrimSuffix(queue.AllSubjects(""), ".*"),
+	} {
+		bus, _ := connect()
+		_ = bus.Publish(subject, "", queue.EncodeRequest(queue.StatusQuery{}, time.Now())) // The broker says later what it denies.
+		testkit.Eventually(t, "the denial of a request as "+what, func() bool { return bus.Denied() != nil })
+	}
+}
+
 func TestMachine_M3_losesItsDirectConnectionsWithItsKey(t *testing.T) {
 	t.Parallel()
 	p := startServerPair(t)

@@ -53,6 +53,9 @@ func (r *registrar) nodeStarter(url string) func(context.Context) (*cluster.Node
 		if err != nil {
 			return nil, errors.Join(err, bus.Close())
 		}
+		if r.data.guard != nil {
+			r.data.guard.Vouch(n.ID().Node.UUID)
+		}
 		return n, nil
 	}
 }

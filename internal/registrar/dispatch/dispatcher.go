@@ -133,7 +133,7 @@ func Start(cfg Config) (_ *Dispatcher, err error) {
 	cfg.started = time.Now()
 	d := &Dispatcher{cfg: cfg}
 	// There is no queue group: every registrar gets each request, and only the leader answers.
-	if d.unsubscribe, err = cfg.Bus.Subscribe(queue.Subject(cfg.Realm), "", d.receive); err != nil {
+	if d.unsubscribe, err = cfg.Bus.Subscribe(queue.AllSubjects(cfg.Realm), "", d.receive); err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -186,12 +186,16 @@ func (d *Dispatcher) serve(ctx context.Context, term LeaderTerm) error {
 }
 
 // receive handles a message to the queue. All registrars get each message, and only the leader has an inbox and
-// answers. Unreadable messages and those without a reply address are dropped. Pings and reports of dead nodes need none
+// answers. Unreadable messages and those without a sender or a reply address are dropped. Pings and reports of dead nodes need none
 // of the queue's state, and are handled directly. All other requests wait in the inbox to be handled and committed
 // together.
-func (d *Dispatcher) receive(_, reply string, data []byte) {
+func (d *Dispatcher) receive(subject, reply string, data []byte) {
 	in := d.inbox.Load()
 	if in == nil || reply == "" {
+		return
+	}
+	sender, ok := queue.SenderOf(d.cfg.Realm, subject)
+	if !ok {
 		return
 	}
 	request, sent, err := queue.DecodeRequest(data)
@@ -216,9 +220,9 @@ func (d *Dispatcher) receive(_, reply string, data []byte) {
 			d.cfg.answer(reply, refusal(queue.Invalid, "a message may have from 1 to %d starts", queue.MaxAdds))
 			return
 		}
-		d.admit(in, reply, &call{message: splitAdds(r, sent, reply), size: len(data)})
+		d.admit(in, sender, &call{message: splitAdds(r, sent, reply), size: len(data)})
 	default:
-		d.admit(in, reply, &call{request: r, sent: sent, reply: reply, size: len(data)})
+		d.admit(in, sender, &call{request: r, sent: sent, reply: reply, size: len(data)})
 	}
 }
 

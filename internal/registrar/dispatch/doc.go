@@ -132,6 +132,7 @@
 //	Q39 A joined machine queues a run or cancels a tree as a login only with the proof of an
 //	    open job of that login, and declares none of its schedules. Without a proof, another
 //	    cancel names the login as unverified. That also holds if a server passes it on.
+//	    The sender is the node in the subject of the request, which the broker checks.
 //
 // Schedules have these rules:
 //

@@ -110,7 +110,7 @@ func (w *world) deliver(messages ...[]byte) {
 	in := &inbox{calls: make(chan *call, len(messages))}
 	d.inbox.Store(in)
 	for _, data := range messages {
-		d.receive("", "reply", data)
+		d.receive(queue.Subject(d.cfg.Realm, identity.UUID{}), "reply", data)
 	}
 	if len(in.calls) > 0 {
 		w.step(in.gather(<-in.calls), false)

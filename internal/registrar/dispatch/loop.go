@@ -97,10 +97,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 	var named []identity.UUID
 	needsProof := false
 	for _, c := range calls {
-		named = s.appendIDs(named, c.request)
-		if c.needsProof {
-			named = append(named, jobOf(c))
-		}
+		named = appendProofs(s.appendIDs(named, c.request), c)
 		// senderTime comes from another process's clock, so that a local clock that is far ahead cannot make everything
 		// look old. Samples may come from this registrar, so they do not set it.
 		if !queue.IsSample(c.request) {

@@ -14,8 +14,6 @@ import (
 
 // Machines knows the joined machines of a server. None of its methods waits.
 type Machines interface {
-	// Sender returns the node that has sent a request with that reply subject.
-	Sender(reply string) identity.UUID
 	// Trusts reports whether node is known to be no such machine.
 	Trusts(node identity.UUID) bool
 	// Identify makes Trusts know the nodes, and then calls f, unless it is overloaded. isKnown is about the first node.
@@ -25,9 +23,6 @@ type Machines interface {
 	// IsTokenOf reports whether the origin of a job names a valid token of owner.
 	IsTokenOf(owner, origin string) bool
 }
-
-// unverified precedes the name of a login that a machine has given as a canceller without proof. No token has a colon.
-const unverified = "unverified:"
 
 // namesIn returns the names under which r acts, and the other nodes that have had a say in them. Any may be zero.
 func namesIn(r queue.Request) (names []string, askers [2]identity.UUID) {
@@ -56,19 +51,21 @@ func namesIn(r queue.Request) (names []string, askers [2]identity.UUID) {
 }
 
 // admit puts a message into the inbox, and marks those of its calls in which a machine uses the name of a login. It delays
-// the message only if it has such a name, and comes from a node that has yet to be identified.
-func (d *Dispatcher) admit(in *inbox, reply string, message *call) {
+// the message only if it has such a name, and comes from a node that has yet to be identified. sender is zero for a registrar.
+func (d *Dispatcher) admit(in *inbox, sender identity.UUID, message *call) {
 	m := d.cfg.Machines
 	if m == nil {
 		in.put(message)
 		return
 	}
-	sender := m.Sender(reply)
 	isMachine := func(node identity.UUID) bool { return node != identity.UUID{} && !m.Trusts(node) }
-	isSenderTrusted := m.Trusts(sender)
+	isSenderTrusted := !isMachine(sender)
 	var needsProof ownerMemo
 	var doubtful []*call
-	var others []identity.UUID
+	var nodes []identity.UUID
+	if !isSenderTrusted {
+		nodes = append(nodes, sender)
+	}
 	for _, c := range message.appendTo(nil) {
 		names, askers := namesIn(c.request)
 		isTrusted := isSenderTrusted && !slices.ContainsFunc(askers[:], isMachine)
@@ -77,8 +74,8 @@ func (d *Dispatcher) admit(in *inbox, reply string, message *call) {
 		}
 		doubtful = append(doubtful, c)
 		for _, node := range askers {
-			if node != (identity.UUID{}) && !slices.Contains(others, node) {
-				others = append(others, node)
+			if node != (identity.UUID{}) && !slices.Contains(nodes, node) {
+				nodes = append(nodes, node)
 			}
 		}
 	}
@@ -86,8 +83,8 @@ func (d *Dispatcher) admit(in *inbox, reply string, message *call) {
 		in.put(message)
 		return
 	}
-	m.Identify(append([]identity.UUID{sender}, others...), func(isKnown bool) {
-		if !isKnown { // It repeats its request.
+	m.Identify(nodes, func(isKnown bool) {
+		if !isKnown && !isSenderTrusted { // It repeats its request.
 			return
 		}
 		for _, c := range doubtful {
@@ -112,12 +109,22 @@ func (memo *ownerMemo) get(m Machines, name string) bool {
 	return memo.needsProof
 }
 
-// jobOf returns the job whose entry [queueState.checkName] reads for c, or zero.
-func jobOf(c *call) (job identity.UUID) {
-	if !c.needsProof {
-		return job
+// appendProofs appends the ids of the entries that [queueState.checkName] reads for c.
+func appendProofs(ids []identity.UUID, c *call) []identity.UUID {
+	if q, ok := c.request.(*queue.NameQuestion); ok && q.IsCanceller {
+		return append(ids, q.Run, parent.Last(q.Job))
 	}
+	if c.needsProof {
+		return append(ids, jobOf(c))
+	}
+	return ids
+}
+
+// jobOf returns the job for which c claims to act, or zero.
+func jobOf(c *call) (job identity.UUID) {
 	switch r := c.request.(type) {
+	case queue.CancelRuns:
+		return parent.Last(r.Cancel.Proof.Job)
 	case *queue.Add:
 		return parent.Last(r.Proof.Job)
 	case *queue.Tree:
@@ -141,7 +148,8 @@ func (s *queueState) checkName(c *call) {
 	}
 	switch r := c.request.(type) {
 	case *queue.NameQuestion:
-		refuseUnless(s.hasRunOf(r.Owner, r.Job), r.Owner)
+		cancel := queue.Cancel{Run: r.Run, By: identity.ActorID{Name: r.Owner}, Proof: r.Proof}
+		refuseUnless(s.hasRunOf(r.Owner, r.Job) || r.IsCanceller && s.mayNameCanceller(r.Asker, &cancel), r.Owner)
 	case *queue.Add:
 		refuseUnless(!c.needsProof || isInJob(r.Record.Run.By, r.Proof), r.Record.Run.By)
 	case *queue.Tree:
@@ -152,7 +160,7 @@ func (s *queueState) checkName(c *call) {
 		}
 	case queue.CancelRuns:
 		if c.needsProof && !s.mayNameCanceller(c.sender, r.Cancel) {
-			r.Cancel.By.Name = unverified + r.Cancel.By.Name
+			r.Cancel.By.Name = queue.Unverified(r.Cancel.By.Name)
 		}
 		r.Cancel.Proof = queue.Proof{}
 	}
@@ -161,16 +169,25 @@ func (s *queueState) checkName(c *call) {
 // mayNameCanceller reports whether sender can know who has asked for c: it is that login's job, it has the run, or it passes the
 // cancel of a job on to a run of the same owner.
 func (s *queueState) mayNameCanceller(sender identity.UUID, c *queue.Cancel) bool {
-	if e := s.round.runAt(c.Run); e != nil && (e.Record.Run.Node.UUID == sender || s.proves(e.Record.Run.By, c.Proof)) {
+	e := s.round.runAt(c.Run)
+	if e == nil {
+		return s.proves(c.By.Name, c.Proof)
+	}
+	run := &e.Record.Run
+	isAtSender := func(r *journal.Run) bool { return r.Node.UUID == sender || r.Actor.Node.UUID == sender }
+	// The end of a canceled job may arrive before the cancel that its node passes on.
+	job := s.round.ownRun(parent.Last(c.Proof.Job), run.By)
+	isParent := job != nil && job.ID == run.Parent
+	if isAtSender(run) || isParent && isAtSender(job) {
 		return true
 	}
-	return s.proves(c.By.Name, c.Proof)
+	return s.proves(run.By, c.Proof) || s.proves(c.By.Name, c.Proof)
 }
 
 // proves reports whether p is from a job of the owner of name.
 func (s *queueState) proves(name string, p queue.Proof) bool {
 	owner := spread.OwnerOf(name)
-	return s.hasRunOf(owner, p.Job) || s.cfg.Machines.IsTokenOf(owner, p.Origin)
+	return s.hasRunOf(owner, p.Job) || s.cfg.Machines != nil && s.cfg.Machines.IsTokenOf(owner, p.Origin)
 }
 
 // hasRunOf reports whether job has a run of owner that the queue has given to a node. Other runs are only the word of their nodes.

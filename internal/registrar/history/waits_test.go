@@ -61,7 +61,7 @@ func TestPage_guessesNoCauseBesideAnEarlierDispatcher(t *testing.T) {
 		w.writeWaiting(r)
 		w.serveQueue(all[:1])
 		r.dispatcher.Load().Close()
-		stop, err := r.cfg.Bus.Subscribe(queue.Subject(r.cfg.Realm), "", func(_, reply string, _ []byte) {
+		stop, err := r.cfg.Bus.Subscribe(queue.AllSubjects(r.cfg.Realm), "", func(_, reply string, _ []byte) {
 			_ = r.cfg.Bus.Publish(reply, "", queue.Marshal(queue.Answer{Level: queue.Level})) // As for a ping.
 		})
 		w.check(err)

@@ -7,6 +7,7 @@
 //
 //	M1  A machine asks about work only by a whole id, and manages neither the queue
 //	    nor schedules, except by M8. A question whose sender is unknown gets no answer.
+//	    The sender of a request to the queue is the one in its subject, which the broker checks.
 //	M2  A machine has a record in the store, which outlasts its absence and restarts of
 //	    servers. Servers may write it at the same time.
 //	M3  A removed machine loses its connections, also direct ones, before its removal is

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
 	"github.com/tandem-actors/tandem/journal"
@@ -45,9 +46,8 @@ type GuardConfig struct {
 
 // A Guard keeps machines from asking what they may not (M1).
 //
-// NATS does not say who has sent a message. But an answer goes to an inbox, and the broker lets only the node whose
-// uuid is in that inbox read it. So the guard asks whose inbox that is. A machine that names the inbox of another node
-// learns nothing, but its request is carried out.
+// A request to the queue can change something, so its subject names its sender, which the broker checks. The other
+// questions only read. For them it counts who gets the answer: the broker lets only the node whose uuid is in an inbox read it.
 type Guard struct {
 	bus     journal.Bus
 	cfg     GuardConfig
@@ -57,7 +57,8 @@ type Guard struct {
 	stop    func()
 	lookups sync.WaitGroup
 
-	mu      sync.Mutex               // Guards the maps, and the start of lookups.
+	mu      sync.Mutex               // Guards what follows, and the start of lookups.
+	own     string                   // See [Guard.Vouch].
 	senders map[identity.UUID]string // What each one is. That never changes.
 	claims  map[claim]bool           // Those that nodes have confirmed.
 }
@@ -90,9 +91,13 @@ func (g *Guard) Close() {
 func (g *Guard) lookupSubject() string { return g.prefix + "reg.login" }
 
 // answerLookup tells a registrar whether the node with that uuid may ask anything (roleTrusted), or runs on an enrolled
-// machine, whose requests are restricted. It answers only if the node is a client of this broker, whose label is the
+// machine, whose requests are restricted. It answers only for its own node, and for a client of this broker, whose label is the
 // uuid, a space, and the hash of its machine if it has one.
 func (g *Guard) answerLookup(_, reply string, node []byte) {
+	if g.isOwn(string(node)) {
+		_ = g.bus.Publish(reply, "", []byte(roleTrusted)) // If it is lost, the node repeats its request.
+		return
+	}
 	labels := g.cfg.Broker.Labels()
 	// The labels are sorted, so this finds the first that may begin with the uuid.
 	i, _ := slices.BinarySearch(labels, string(node))
@@ -117,15 +122,17 @@ func (g *Guard) answerLookup(_, reply string, node []byte) {
 func (g *Guard) Protect(subject string, handle Handler) Handler {
 	// A request to all registrars has the suffix ToAll, and follows the same rule.
 	topic, isAPI := strings.CutPrefix(strings.TrimSuffix(subject, hedge.ToAll), g.prefix+"api.")
+	isQueue := subject == queue.AllSubjects(g.cfg.Realm)
+	if isQueue {
+		topic = queueTopic
+	}
 	rule := rules()[topic]
-	if !isAPI || rule.allows == nil {
+	if !isAPI && !isQueue || rule.allows == nil {
 		return handle
 	}
 	return func(subject, reply string, data []byte) {
-		// NATS does not name the sender, but the reply subject has the uuid of the only node that can read the answer.
-		node := inboxOwner(reply)
-		sender := g.cachedRole(node)
-		if sender == roleTrusted || !g.cfg.IsNeeded() || rule.allows(data) {
+		node, isTrusted := g.whoAsks(isQueue, subject, reply)
+		if isTrusted || !g.cfg.IsNeeded() || rule.allows(data) {
 			handle(subject, reply, data)
 			return
 		}
@@ -149,6 +156,20 @@ func (g *Guard) Protect(subject string, handle Handler) Handler {
 			}
 		})
 	}
+}
+
+// whoAsks returns the node whose rights count for a message, or zero, and whether it is known to be trusted.
+func (g *Guard) whoAsks(isQueue bool, subject, reply string) (node identity.UUID, isTrusted bool) {
+	if !isQueue {
+		node = inboxOwner(reply)
+		return node, g.Trusts(node)
+	}
+	node, ok := queue.SenderOf(g.cfg.Realm, subject)
+	if !ok {
+		return identity.UUID{}, false
+	}
+	isRegistrar := node == identity.UUID{}
+	return node, isRegistrar || g.Trusts(node)
 }
 
 // inboxOwner returns the node that alone can read the inbox reply, or zero. The subject of an inbox has that node's

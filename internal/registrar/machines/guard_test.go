@@ -89,7 +89,14 @@ func atGate(t *testing.T, test func(*gate)) {
 // ask returns what the handler of topic gets, and what the guard answers by itself.
 func (g *gate) ask(topic, inbox string, question []byte) (handled, answer []byte) {
 	subject := namespace.Of("default") + "api." + topic
-	g.guard.Protect(subject, func(_, _ string, data []byte) { handled = data })(subject, inbox, question)
+	pattern := subject
+	if topic == queueTopic {
+		// The subject names the node, so that the inbox can be that of a trusted one, and must not count.
+		node, _, _ := strings.Cut(strings.TrimPrefix(inbox, transport.InboxPrefix), ".")
+		pattern, inbox = queue.AllSubjects("default"), trustedInbox
+		subject = strings.TrimSuffix(pattern, "*") + node
+	}
+	g.guard.Protect(pattern, func(_, _ string, data []byte) { handled = data })(subject, inbox, question)
 	time.Sleep(lookupTimeout)
 	synctest.Wait()
 	if len(g.answers) > 0 {
@@ -123,7 +130,7 @@ func (g *gate) wantLookups(want int64) {
 func TestGuard_M1_refusesOnlyMachinesAndSaysWhy(t *testing.T) {
 	atGate(t, func(g *gate) {
 		open := strings.Fields("find list diff directory lease holder dashboard token")
-		for _, topic := range Topics() {
+		for _, topic := range append(Topics(), queueTopic) {
 			g.want("handled", topic, trustedInbox, []byte("abcdef12"))
 			if slices.Contains(open, strings.TrimSuffix(topic, hedge.ToAll)) {
 				g.want("handled", topic, machineInbox, []byte("abcdef12"))
@@ -151,8 +158,11 @@ func TestGuard_M1_letsNoMachineDeclareRunsLost(t *testing.T) {
 func TestGuard_M1_dropsTheQuestionsOfUnknownSenders(t *testing.T) {
 	atGate(t, func(g *gate) {
 		for _, inbox := range []string{"", trustedNode.String() + ".1", transport.InboxPrefix + "text.1"} {
-			g.want("dropped", "queue", inbox, statusRequest)
+			g.want("dropped", "owned", inbox, []byte("alice"))
 		}
+		g.want("dropped", "owned", inboxOf(identity.UUID{}), []byte("alice"))
+		g.want("dropped", "queue", transport.InboxPrefix+"text.1", statusRequest)
+		g.want("handled", "queue", inboxOf(identity.UUID{}), statusRequest) // A registrar.
 		g.wantLookups(0)
 		for _, node := range []identity.UUID{{1}, {3}, {5}} {
 			g.want("dropped", "queue", inboxOf(node), statusRequest)
@@ -205,8 +215,8 @@ func TestGuard_M1_tellsAMachineOfItsRunButNotWhyItWaits(t *testing.T) {
 
 func TestGuard_limitsTheQuestionsThatWait(t *testing.T) {
 	atGate(t, func(g *gate) {
-		subject := queue.Subject("default")
-		handle := g.guard.Protect(subject, func(string, string, []byte) { g.t.Error("an unknown sender gets through") })
+		subject := queue.Subject("default", identity.UUID{1})
+		handle := g.guard.Protect(queue.AllSubjects("default"), func(string, string, []byte) { g.t.Error("an unknown sender gets through") })
 		for range maxLookups + 1 {
 			handle(subject, inboxOf(identity.UUID{1}), statusRequest)
 		}
@@ -341,6 +351,14 @@ func TestGuard_M8_takesOnlyTheQueueForAskedAboutSchedules(t *testing.T) {
 			t.Errorf("a question to %s is about schedules: %v", topic, got)
 		}
 	}
+}
+
+func TestGuard_M9_trustsTheNodeOfARegistrar(t *testing.T) {
+	atGate(t, func(g *gate) {
+		g.guard.Vouch(identity.UUID{3})
+		g.want("handled", "queue", inboxOf(identity.UUID{3}), statusRequest)
+		g.want("dropped", "queue", inboxOf(identity.UUID{5}), statusRequest)
+	})
 }
 
 func TestGuard_M9_saysWhichNodeNeedsAProofForAName(t *testing.T) {

@@ -11,8 +11,20 @@ import (
 
 // This file tells the dispatcher and the nodes who may use the name of a login (M9).
 
-// Sender returns the node that has sent a request with that reply subject, or zero.
-func (*Guard) Sender(reply string) identity.UUID { return inboxOwner(reply) }
+// Vouch makes all servers trust node in place of the one from the last call. It is for the node that a registrar starts on its
+// own login, and whose id its broker therefore does not know.
+func (g *Guard) Vouch(node identity.UUID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.own = node.String()
+}
+
+// isOwn reports whether node is the id from [Guard.Vouch].
+func (g *Guard) isOwn(node string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.own != "" && g.own == node
+}
 
 // Trusts reports whether node is known to have the shared key. It does not wait.
 func (g *Guard) Trusts(node identity.UUID) bool { return g.cachedRole(node) == roleTrusted }
@@ -52,6 +64,11 @@ func ServeNames(bus journal.Bus, realm string, g *Guard) error {
 			send(queue.AnyName)
 			return
 		}
+		// A canceller may have left, and the search for such a node takes long.
+		if q.IsCanceller && !g.NeedsProof(q.Owner) {
+			send(queue.OpenName)
+			return
+		}
 		g.Identify([]identity.UUID{q.Asker}, func(isKnown bool) {
 			switch {
 			case g.Trusts(q.Asker):
@@ -60,7 +77,7 @@ func ServeNames(bus journal.Bus, realm string, g *Guard) error {
 				send(queue.OpenName)
 			case g.IsTokenOf(q.Owner, q.Origin):
 				send(queue.ByToken)
-			case isKnown: // Another may have the shared key, and be connecting again.
+			case isKnown, q.IsCanceller: // Another may have the shared key, and be connecting again.
 				send(queue.NeedsARun)
 			}
 		})

@@ -43,7 +43,7 @@ func (g *Guard) decide(node identity.UUID, owner string, isAboutSchedules bool) 
 
 // isAboutSchedules reports whether a question about topic is a single request about schedules.
 func isAboutSchedules(topic string, data []byte) bool {
-	if topic != "queue" {
+	if topic != queueTopic {
 		return false
 	}
 	requests, err := queue.RequestsIn(data)
@@ -109,7 +109,7 @@ func ownerAsked(topic string, data []byte) string {
 		if q := decodeOrZero[runs.IDQuestion](data); spread.OwnerOf(q.RunOwner) == spread.OwnerOf(q.BatchOwner) {
 			by = q.RunOwner
 		}
-	case "queue":
+	case queueTopic:
 		if requests, err := queue.RequestsIn(data); err == nil && len(requests) == 1 {
 			by = ownerOfRequest(requests[0])
 		}

@@ -33,7 +33,10 @@ type rule struct {
 	refusal func(why string) []byte    // Returns the encoded answer to the others.
 }
 
-// rules returns the topics below api on which a machine may publish. The broker denies all others.
+// queueTopic stands for the requests to the queue, whose subjects are not below api.
+const queueTopic = "queue"
+
+// rules returns queueTopic, and the topics below api on which a machine may publish. The broker denies all others.
 var rules = sync.OnceValue(func() map[string]rule {
 	return map[string]rule{
 		"find": {}, "list": {}, "diff": {}, "directory": {}, "lease": {}, "holder": {}, // Where actors are.
@@ -51,7 +54,8 @@ var rules = sync.OnceValue(func() map[string]rule {
 		"runs":    {decoded(allowsRuns), refuseRuns},
 		"history": {decoded(allowsHistory), journal.Internal(door.Key{}).HistoryRefusal},
 		"ids":     {decoded(allowsID), runs.IDRefusal},
-		"queue":   {allowsQueue, refuseQueue},
+
+		queueTopic: {allowsQueue, refuseQueue},
 	}
 })
 
@@ -71,7 +75,9 @@ func refuseQueue(why string) []byte {
 // message subject. Each is also listed with the suffix that addresses all registrars instead of one.
 func Topics() (all []string) {
 	for topic := range rules() {
-		all = append(all, topic, topic+hedge.ToAll)
+		if topic != queueTopic {
+			all = append(all, topic, topic+hedge.ToAll)
+		}
 	}
 	return all
 }

@@ -64,14 +64,18 @@ type ReceiptField struct {
 	Receipt *Receipt `cbor:"42,keyasint,omitempty"`
 }
 
-// Send sends d to the dispatcher once.
+// QueueSubject returns where the node with that id sends requests to the dispatcher.
+func QueueSubject(realm, node string) string {
+	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "reg.in.queue." + node
+}
+
+// Send sends d to the dispatcher once, from d.Node.
 func (d *Declaration) Send(ctx context.Context, bus transport.Bus, realm string) (Receipt, error) {
 	request := struct {
 		Sent time.Time `cbor:"1,keyasint"`
 		DeclarationField
 	}{time.Now(), DeclarationField{d}}
-	subject := namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api.queue"
-	data, err := bus.Request(ctx, subject, must.Get(cbor.Marshal(request)))
+	data, err := bus.Request(ctx, QueueSubject(realm, d.Node.UUID.String()), must.Get(cbor.Marshal(request)))
 	if err != nil {
 		return Receipt{}, err
 	}

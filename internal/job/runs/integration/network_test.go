@@ -106,7 +106,7 @@ type freezingBus struct {
 
 func (b freezingBus) Subscribe(subject, group string, handle func(subject, reply string, data []byte)) (func(), error) {
 	return b.MemoryBus.Subscribe(subject, group, func(subject, reply string, data []byte) {
-		if subject != queue.Subject("") || !b.isFrozen.Load() {
+		if _, isToQueue := queue.SenderOf("", subject); !isToQueue || !b.isFrozen.Load() {
 			handle(subject, reply, data)
 		}
 	})

@@ -512,7 +512,7 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 func (f *farm) answerOnlyTheQueue() (stop func()) {
 	f.cluster.stopHistory()
 	bus := f.cluster.bus(nil)
-	stop, err := bus.Subscribe(queue.Subject(""), "", func(_, reply string, _ []byte) {
+	stop, err := bus.Subscribe(queue.AllSubjects(""), "", func(_, reply string, _ []byte) {
 		_ = bus.Publish(reply, "", queue.Marshal(queue.Answer{Level: queue.Level}))
 	})
 	f.cluster.check(err)

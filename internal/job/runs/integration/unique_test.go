@@ -75,7 +75,7 @@ func TestUnique_Q17LearnsOfACancelFromTheNode(t *testing.T) {
 type queuelessBus struct{ transport.Bus }
 
 func (b queuelessBus) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
-	if subject == queue.Subject("") {
+	if _, isToQueue := queue.SenderOf("", subject); isToQueue {
 		return nil, cluster.ErrUnreachable
 	}
 	return b.Bus.Request(ctx, subject, data)

@@ -57,7 +57,7 @@ func (p *accessProbes) send(gateway string) unattended.Access {
 	defer stop()
 	q := p.dispatcher
 	request := &queue.Await{Gateway: gateway}
-	data, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.EncodeRequest(request, time.Now()))
+	data, err := q.Bus.Request(ctx, queue.Subject(q.Realm, q.Node), queue.EncodeRequest(request, time.Now()))
 	var a queue.Answer
 	switch {
 	// A registrar answers, but no dispatcher listens. The cluster has no queue, as with a registrar embedded in a Go

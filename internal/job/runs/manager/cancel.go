@@ -26,7 +26,7 @@ func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run,
 	if err != nil {
 		return journal.Run{}, err
 	}
-	traced := m.traceCancel(c.Cause(ctx), telemetry.ScopeRun)
+	traced := m.traceCancel(m.causeOf(ctx, &c), telemetry.ScopeRun)
 	m.mu.Lock()
 	why := traced.reach(r)
 	m.reportCancel(r, why)
@@ -103,8 +103,8 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 		return answer, fmt.Errorf("%w: a batch needs an id", cluster.ErrMisuse)
 	}
 	// The wave is an id that marks the cancels of all these runs as one operation.
-	c := runs.Cancellation{Reason: b.Reason, Kill: b.Kill, Wave: cmp.Or(b.Wave, identity.New())}
-	traced := m.traceCancel(c.Cause(ctx), telemetry.ScopeBatch)
+	c := runs.Cancellation{Reason: b.Reason, Kill: b.Kill, Wave: cmp.Or(b.Wave, identity.New()), Proof: b.Proof}
+	traced := m.traceCancel(m.causeOf(ctx, &c), telemetry.ScopeBatch)
 	filter := queue.Cancel{Batch: b.Batch, Owner: b.Owner}
 	causes := make(map[*run]*cluster.Canceled)
 	stop := func(r *run) {

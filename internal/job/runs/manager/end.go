@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/journal"
 )
@@ -26,10 +27,14 @@ func (m *Manager) finish(r *run, a answer) {
 	if a.asksToSnooze() {
 		m.prepareSnooze(r, a)
 	}
+	unproved := m.unprovedCanceller(r, a)
 	m.mu.Lock()
 	// The arguments no longer count toward the node's memory limit.
 	m.argBytes -= r.argSize
 	o := m.outcomeOf(r, a)
+	if !unproved.IsZero() && o.end.Run.Canceller == unproved {
+		o.end.Run.Canceller.Name = queue.Unverified(unproved.Name)
+	}
 	e := o.event
 	if r.state == starting && !a.isRefusal() && r.record.Key != (journal.Hash{}) {
 		e = keyUsed

@@ -195,7 +195,7 @@ func (o *outbox) probeStore(ctx context.Context, p *storeProbes) {
 	ctx, stop := context.WithTimeout(ctx, time.Second)
 	defer stop()
 	q := o.dispatcher
-	_, err := q.Bus.Request(ctx, queue.Subject(q.Realm), queue.EncodeRequest(queue.Ping{}, time.Now()))
+	_, err := q.Bus.Request(ctx, queue.Subject(q.Realm, q.Node), queue.EncodeRequest(queue.Ping{}, time.Now()))
 	p.hasFound = p.hasFound || err == nil
 	if !errors.Is(err, cluster.ErrUnreachable) || !hasRegistrar(ctx, o.node) {
 		p.misses = 0
