@@ -32,8 +32,9 @@ func (c Config) asServer() Config {
 	c.Protocol, c.Command = HTTP, append(c.Command, "$PORT")
 	c.HTTP.Calls = map[string]string{
 		"state": "GET /state", "echo": "/echo", "find": "GET /echo?key=1", "mirror": "PUT /mirror", "status": "/status",
-		"sicken": "/sicken", "collect": "/count",
+		"sicken": "/sicken", "collect": "/count", "words": "/count",
 	}
+	c.HTTP.TextEvents = []string{"words"}
 	c.HTTP.Streams = map[string]string{
 		"count": "/count", "forever": "/forever", "whole": "/mirror", "drop": "/drop", "crash": "/crash", "unframed": "/crash?unframed",
 	}
@@ -141,6 +142,9 @@ func TestHTTP_forwardsJobs(t *testing.T) {
 	}
 	if got, err := cluster.Func[int, []int]("collect").Call(s.ctx(), s.to, 3); !slices.Equal(got, []int{0, 1, 2}) || err != nil {
 		t.Errorf("collect = %v, %v", got, err)
+	}
+	if got, err := cluster.Func[int, []string]("words").Call(s.ctx(), s.to, 2); !slices.Equal(got, []string{"0", "1"}) || err != nil {
+		t.Errorf("words = %q, %v", got, err)
 	}
 }
 

@@ -35,6 +35,8 @@ type answer struct {
 	limit int       // The most bytes of a result or message.
 	send  func(json.RawMessage) error
 
+	hasTextEvents bool // Events are text, and not JSON. They have no type of their own, so the settings say it.
+
 	streamed bool            // The answer consists of messages, and has no result.
 	last     json.RawMessage // The latest message.
 }
@@ -59,7 +61,7 @@ func newAnswer(resp *http.Response, limit int, send func(json.RawMessage) error)
 // errEndOfStream if the server has marked the end of its stream.
 //
 // The media type decides: events and lines of JSON are sent as messages, text becomes a JSON string, and anything else
-// stays bytes. A body without a type counts as JSON if it is valid JSON.
+// stays bytes. A body without a type counts as text.
 func (a *answer) read() (result any, err error) {
 	switch a.media {
 	case "text/event-stream":
@@ -81,8 +83,6 @@ func (a *answer) read() (result any, err error) {
 		return nil, err
 	case !mayBeText || !utf8.Valid(data):
 		return data, nil
-	case a.media == "":
-		return jsonOrString(data), nil
 	}
 	return jsonString(data), nil
 }
@@ -190,10 +190,28 @@ func (a *answer) event(name string, data []byte) error {
 		return errEndOfStream
 	case name == "error":
 		return streamError(data)
-	case name == "" || name == "message":
-		return a.emit(jsonOrString(data))
 	}
-	return a.emit(fmt.Appendf(nil, `{"event":%s,"data":%s}`, jsonString([]byte(name)), jsonOrString(data)))
+	v, err := a.eventData(data)
+	if err != nil {
+		return err
+	}
+	if name != "" && name != "message" {
+		v = fmt.Appendf(nil, `{"event":%s,"data":%s}`, jsonString([]byte(name)), v)
+	}
+	return a.emit(v)
+}
+
+// eventData returns the data of an event as JSON. Without data, as in an event that only marks the end, that is null.
+func (a *answer) eventData(data []byte) (json.RawMessage, error) {
+	switch {
+	case a.hasTextEvents:
+		return jsonString(data), nil
+	case len(data) == 0:
+		return json.RawMessage("null"), nil
+	case !json.Valid(data):
+		return nil, errors.New("a server-sent event is not JSON; if the server sends text, add the endpoint to the pool's http.text_events")
+	}
+	return validUTF8(data), nil
 }
 
 func (a *answer) emit(v json.RawMessage) error {
@@ -285,14 +303,6 @@ func validUTF8(text []byte) []byte {
 		return text
 	}
 	return bytes.ToValidUTF8(text, []byte("\uFFFD"))
-}
-
-// jsonOrString returns data if it is JSON, and otherwise a JSON string that holds it.
-func jsonOrString(data []byte) json.RawMessage {
-	if json.Valid(data) {
-		return validUTF8(data)
-	}
-	return jsonString(data)
 }
 
 // jsonString returns text as a JSON string, without escapes for HTML and without the encoder's final newline.

@@ -17,7 +17,9 @@ import (
 
 const (
 	events = "text/event-stream; charset=utf-8"
-	ndjson = "application/x-ndjson"
+	// textEvents makes readAnswer read as for an endpoint in Config.TextEvents.
+	textEvents = "text/event-stream"
+	ndjson     = "application/x-ndjson"
 )
 
 // readAnswer returns the messages of an answer, and then its result or error, joined by " | ".
@@ -33,6 +35,7 @@ func readAnswer(t *testing.T, header http.Header, body io.Reader, limit int) str
 		add("", v)
 		return nil
 	})
+	a.hasTextEvents = header.Get("Content-Type") == textEvents
 	var result any
 	if err == nil {
 		result, err = a.read()
@@ -55,7 +58,10 @@ func readAnswer(t *testing.T, header http.Header, body io.Reader, limit int) str
 var answers = []struct{ name, media, body, want string }{
 	{"events", events, "data: {\"a\":1}\n\ndata:2\n\n", `{"a":1} | 2`},
 	{"done", events, "data: 1\n\ndata: [DONE]\n\ndata: 2\n\n", `1`},
-	{"text", events, "data:  a <b>\n\ndata: x\ndata: y\n\ndata\n\n", `" a <b>" | "x\ny" | ""`},
+	{"text", textEvents, "data:  a <b>\n\ndata: x\ndata: y\n\ndata\n\n", `" a <b>" | "x\ny" | ""`},
+	{"text like JSON", textEvents, "data: 123\n\ndata:  true\n\ndata: \"a\"\n\nevent: a\ndata: {}\n\n", `"123" | " true" | "\"a\"" | {"event":"a","data":"{}"}`},
+	{"text for JSON", events, "data: bird\n\n", "error: a server-sent event is not JSON; if the server sends text, add the endpoint to the pool's http.text_events"},
+	{"empty data", events, "event: end\ndata:\n\n", `{"event":"end","data":null}`},
 	{"line endings", events, "\uFEFFdata: 1\r\n\r\ndata: 2\r\rdata: [3,\r\ndata: 4]\r\n\r\n", "1 | 2 | [3,\n4]"},
 	{"no data", events, ": ping\n\nid: 7\nretry: 5\nevent: x\n\ndata: 1\n\n", `1`},
 	{"names", events, "event: a\ndata: 1\n\ndata: 2\n\nevent: message\ndata: 3\n\n", `{"event":"a","data":1} | 2 | 3`},
@@ -79,7 +85,7 @@ var answers = []struct{ name, media, body, want string }{
 	{"plain text", "text/plain", "42", `result "42"`},
 	{"long text", "text/plain", strings.Repeat("x", 101), tooLong},
 	{"other charset", "text/plain; charset=latin1", "\xe4", `bytes e4`},
-	{"no type", "", "[1]", `result [1]`},
+	{"no type", "", "[1]", `result "[1]"`},
 	{"image", "image/png", "PNG", `bytes 504e47`},
 }
 

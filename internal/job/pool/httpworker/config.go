@@ -22,6 +22,8 @@ type Config struct {
 	Calls map[string]string `yaml:"calls"`
 	// Streams has the endpoints that pass on a streamed answer as messages, each with such a route.
 	Streams map[string]string `yaml:"streams"`
+	// TextEvents names the endpoints whose server-sent events are text. The events of all others must be JSON.
+	TextEvents []string `yaml:"text_events"`
 	// Health is the path that answers a GET with a 2xx status while the server works. Default: `/health`, and a server
 	// that lacks this path counts as healthy, too.
 	Health string `yaml:"health"`
@@ -36,7 +38,7 @@ type Config struct {
 // IsZero reports whether c has no settings.
 func (c Config) IsZero() bool {
 	hasHealthCheck := c.Health != "" || c.HealthInterval != 0
-	return len(c.Calls)+len(c.Streams)+len(c.Headers) == 0 && !hasHealthCheck && !c.AnyListener
+	return len(c.Calls)+len(c.Streams)+len(c.TextEvents)+len(c.Headers) == 0 && !hasHealthCheck && !c.AnyListener
 }
 
 var (
@@ -66,6 +68,11 @@ func (c Config) Check() (mistakes []error) {
 			wrong("http.streams: %q is also in http.calls; give one of them another name", name)
 		}
 	}
+	for _, name := range c.TextEvents {
+		if c.Calls[name] == "" && c.Streams[name] == "" {
+			wrong("http.text_events: %q is neither in http.calls nor in http.streams", name)
+		}
+	}
 	if _, err := parsePath(c.Health); err != nil && c.Health != "" {
 		wrong("http.health: %w", err)
 	}
@@ -84,6 +91,8 @@ func (c Config) Check() (mistakes []error) {
 type route struct {
 	method string
 	target url.URL // It has only a path and a query.
+
+	hasTextEvents bool
 }
 
 // String returns the route without its query, which may hold a secret.

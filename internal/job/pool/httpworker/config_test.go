@@ -26,6 +26,7 @@ func TestConfig_namesItsMistakes(t *testing.T) {
 		{route("CONNECT /x"), `the method "CONNECT" is unknown`},
 		{Config{Streams: map[string]string{"": "/"}}, "http.streams: "},
 		{Config{Calls: a, Streams: a}, `"a" is also in http.calls`},
+		{Config{Calls: a, TextEvents: []string{"a", "b"}}, `http.text_events: "b" is neither`},
 		{Config{Calls: a, Health: "health"}, "http.health: "},
 		{Config{Calls: a, HealthInterval: -1}, "http.health_interval: negative"},
 		{Config{Calls: a, Headers: map[string]string{"a b": "c"}}, "http.headers: "},

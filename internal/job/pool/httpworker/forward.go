@@ -74,6 +74,7 @@ func (s *Server) forward(ctx context.Context, r route, arg argument, send func(j
 	defer func() { _ = resp.Body.Close() }()
 	s.noteActivity()
 	a, err := newAnswer(resp, sizeLimit(ctx), func(v json.RawMessage) error { s.noteActivity(); return send(v) })
+	a.hasTextEvents = r.hasTextEvents
 	if resp.StatusCode/100 != 2 {
 		// If the body cannot be decompressed, the status alone is reported.
 		if err != nil {

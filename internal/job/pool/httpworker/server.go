@@ -128,16 +128,23 @@ func pause(ctx context.Context, d time.Duration) bool {
 // Those in Calls return only a result, and those in Streams also pass on messages.
 func (s *Server) endpoints() (all []worker.Endpoint) {
 	for _, name := range slices.Sorted(maps.Keys(s.cfg.Calls)) {
-		r, _ := parseRoute(s.cfg.Calls[name]) // Check has accepted it.
+		r := s.route(name, s.cfg.Calls)
 		all = append(all, worker.Func(name, func(ctx context.Context, arg argument) (any, error) { return s.call(ctx, r, arg) }))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.cfg.Streams)) {
-		r, _ := parseRoute(s.cfg.Streams[name])
+		r := s.route(name, s.cfg.Streams)
 		all = append(all, worker.Stream(name, func(ctx context.Context, job *worker.Job, arg argument) (any, error) {
 			return s.forward(ctx, r, arg, func(v json.RawMessage) error { return job.Send(v) })
 		}))
 	}
 	return all
+}
+
+// route returns the route of the endpoint name, which is one of routes.
+func (s *Server) route(name string, routes map[string]string) route {
+	r, _ := parseRoute(routes[name]) // Check has accepted it.
+	r.hasTextEvents = slices.Contains(s.cfg.TextEvents, name)
+	return r
 }
 
 // call runs a job whose caller takes no messages. If the server streams, the result is the list of the messages.
