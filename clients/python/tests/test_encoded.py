@@ -1,13 +1,14 @@
-"""Bytes are encoded once in plain JSON, whoever encodes them."""
+"""A value is encoded once in plain JSON, whoever encodes it."""
 
 import json
 from typing import Annotated, Any, Literal, Optional, Union
 
 import pydantic
 import pytest
-from pydantic import Base64Bytes, Base64Str, Base64UrlBytes, BeforeValidator, PlainSerializer
+from pydantic import Base64Bytes, Base64Str, Base64UrlBytes, BeforeValidator, Json, PlainSerializer
 
 from tandem import BadValue
+from tandem._plain import convert
 from tandem._values import Codec
 
 
@@ -87,3 +88,37 @@ def test_whole_bytes_with_another_encoding_are_not_stored_as_base64() -> None:
 def test_bytes_that_may_or_may_not_be_encoded_are_refused() -> None:
     with pytest.raises(BadValue, match=r"x\[0\] may be bytes or their encoded text"):
         Codec("x", list[Union[bytes, Base64Bytes]]).write_plain([b"bird"])
+
+
+@pytest.mark.parametrize("is_strict", [False, True])
+@pytest.mark.parametrize(
+    ("annotation", "text"),
+    [
+        (Json[Any], '{"a": ["1"]}'),
+        (Json[Any], "null"),
+        (Json[int], "7"),
+        (Json[Text], '{"kind": "text", "data": "bird"}'),
+        (Json[list[bytes]], '["bird"]'),
+        (Json[list[Base64Bytes]], '["+/8="]'),
+        (Optional[Json[list[int]]], "[1]"),
+        (Union[int, Json[list[int]]], "[1]"),
+    ],
+)
+def test_a_json_arrives_equal_as_its_value_and_as_its_text(annotation: Any, text: str, is_strict: bool) -> None:
+    config = pydantic.ConfigDict(strict=is_strict)
+    model = pydantic.create_model("Doc", data=(annotation, ...), raw=(bytes, b"\xff"), __config__=config)
+    value, codec = model(data=text), Codec("x", model)
+    plain = convert(value, "x")
+    assert plain == codec.write_plain(value) == {"data": json.loads(text), "raw": "/w=="}
+    assert codec.read_answer(plain, set()) == codec.read_plain(plain) == codec.read_plain({"data": text}) == value
+
+
+def test_text_in_a_json_is_not_decoded_twice() -> None:
+    class Doc(pydantic.BaseModel):
+        items: list[Json[Any]]
+
+    value, codec = Doc(items=["1", '"123"']), Codec("x", Doc)
+    assert codec.read_answer(codec.write_plain(value), set()) == value
+    with pytest.raises(BadValue, match=r"x.items\[1\] is text in a Json"):
+        convert(value, "x")
+    assert codec.read_plain(convert(value.model_dump(round_trip=True), "x")) == value

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import pickle
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Annotated, Any, Literal, Optional, Union
 
@@ -134,6 +134,50 @@ def test_other_senders_have_seconds_and_no_nil() -> None:
     assert Codec("x", timedelta).read_plain(5) == FIVE
     with pytest.raises(BadValue):
         Codec("x", list[int]).read_plain(None)
+
+
+@pytest.mark.parametrize("number", [NANOS, -NANOS, NANOS + 1, 250_000_000, 1_000_000])
+def test_an_integer_that_may_be_a_defined_duration_is_not_read_as_seconds(number: int) -> None:
+    def read(annotation: Any) -> Any:
+        return Codec("x", list[annotation]).read_plain([number], is_from_go=True)[0]
+
+    for annotation in timedelta, Optional[timedelta], Union[str, timedelta]:
+        with pytest.raises(BadValue, match=rf"x\[0\] is the integer {number}, which may be seconds or nanoseconds"):
+            read(annotation)
+    assert read(Union[timedelta, int]) == read(Union[timedelta, float]) == read(Any) == number
+    own = Annotated[timedelta, pydantic.BeforeValidator(lambda n: timedelta(microseconds=n // 1000))]
+    assert read(own) == timedelta(microseconds=number // 1000)
+
+
+def test_usual_seconds_of_go_stay_seconds() -> None:
+    seconds = [0, 1000, 30 * 86400, 10 * 365 * 86400, 5e9]
+    assert Codec("x", list[timedelta]).read_plain(seconds, is_from_go=True) == [timedelta(seconds=n) for n in seconds]
+
+
+def test_text_like_a_duration_stays_text_in_a_union() -> None:
+    assert Codec("x", Union[timedelta, str]).read_plain("PT0.0000015S") == "PT0.0000015S"
+
+
+@pytest.mark.parametrize(
+    ("annotation", "data"),
+    [
+        (dict[datetime, int], {"2026-01-02T03:04:05.000000001Z": 1, "2026-01-02T03:04:05.000000002Z": 2}),
+        (set[datetime], ["2026-01-02T03:04:05.000000001Z", "2026-01-02T03:04:05.000000002Z"]),
+        (dict[int, int], {"7": 1, "007": 2}),
+        (dict[timedelta, int], {"PT60S": 1, "PT1M": 2}),
+    ],
+)
+def test_two_keys_never_become_one(annotation: Any, data: Any) -> None:
+    with pytest.raises(BadValue, match=r"x has two (keys|items) that are the same"):
+        Codec("x", annotation).read_plain(data, is_from_go=True)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "data"), [(time, "03:04:05.123456789"), (dict[datetime, int], {"2026-01-02T03:04:05.123456789Z": 1})]
+)
+def test_no_nanoseconds_are_dropped_in_silence(annotation: Any, data: Any, caplog: pytest.LogCaptureFixture) -> None:
+    Codec(f"some {annotation}", annotation).read_plain(data)
+    assert "has a time with nanoseconds" in caplog.text
 
 
 def test_a_datetime_drops_nanoseconds_with_a_warning(caplog: pytest.LogCaptureFixture) -> None:

@@ -1,9 +1,11 @@
-"""Finds the bytes that pydantic has encoded already, as for Base64Bytes. Plain JSON has them as that text."""
+"""Finds the values that have an encoding of pydantic, such as Base64Bytes and Json. Each is encoded only once."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from typing import Any
+
+from pydantic_core import to_jsonable_python
 
 from . import _schema, _sets
 from ._classes import Declared, encoder_of, is_users
@@ -29,16 +31,38 @@ class Encoded(Restorer):
         if not isinstance(data, (bytes, dict, *COLLECTIONS)):
             return data
         members = [member for schema in schemas for member in self._members(schema)]
+        inners = self._inners(members)
+        if {inner["type"] for inner in inners} == {"json"}:  # pydantic reads the bytes in it as text, too.
+            return attempt("has no form in JSON", to_jsonable_python, data)
         if isinstance(data, bytes):
             return self._text(data, members)
-        inners = [[*self._layers(member)][-1] for member in members]
+        parts = {key: at(key, self.as_text, item, below) for key, item, below in self._parts(data, inners)}
         if isinstance(data, dict):
-            if len(inners) > 1:
-                inners = [inner for inner in inners if self._may_have_written(data, inner)] or inners
-            return {key: at(key, self.as_text, item, _of_member(inners, key)) for key, item in data.items()}
-        lists = [inner for inner in inners if inner["type"] in _LISTS]
-        items = [at(i, self.as_text, item, [_item_schema(each, i) for each in lists]) for i, item in enumerate(data)]
+            return parts
+        items = list(parts.values())
         return _sets.ordered(_schema.flatten(items, self._declared)) if isinstance(data, SETS) else items
+
+    def check_json(self, data: Any, schemas: list[Any]) -> None:
+        """Refuses text as the value of a Json. A function would take it for the JSON of another value."""
+        inners = self._inners([member for schema in schemas for member in self._members(schema)])
+        forms = {inner["type"] for inner in inners}
+        if isinstance(data, str) and "json" in forms and "str" not in forms:
+            raise Refused("is text in a Json, which a function would decode again: send model_dump(round_trip=True)")
+        if isinstance(data, (dict, list)):
+            for key, item, below in self._parts(data, inners):
+                at(key, self.check_json, item, below)
+
+    def _inners(self, members: list[Any]) -> list[Any]:
+        return [[*self._layers(member)][-1] for member in members]
+
+    def _parts(self, data: Any, inners: list[Any]) -> Iterator[tuple[Any, Any, list[Any]]]:
+        """Returns the key and the value of each member or item of data, and the schemas that may have written it."""
+        if not isinstance(data, dict):
+            lists = [inner for inner in inners if inner["type"] in _LISTS]
+            return ((i, item, [_item_schema(each, i) for each in lists]) for i, item in enumerate(data))
+        if len(inners) > 1:
+            inners = [inner for inner in inners if self._may_have_written(data, inner)] or inners
+        return ((key, item, _of_member(inners, key)) for key, item in data.items())
 
     def _text(self, data: bytes, members: list[Any]) -> bytes | str:
         of_bytes = [member for member in members if [*self._layers(member)][-1]["type"] == "bytes"]

@@ -97,6 +97,7 @@ def _codec(kind: type) -> Codec | None:
 def _record(value: Any) -> Any:
     kind: Any = type(value)
     if codec := _codec(kind):
+        codec.check_argument(value)
         try:
             return codec.encode_plain(value)
         except Refused:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import base64
+import contextlib
+import functools
+import json
 import math
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import timedelta
 from decimal import Decimal
 from pathlib import PurePath, PurePosixPath, PureWindowsPath
 from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
-from pydantic_core import SchemaSerializer, core_schema, to_jsonable_python
+from pydantic_core import SchemaSerializer, SchemaValidator, ValidationError, core_schema, to_jsonable_python
 
 from . import _frames, _libraries, _sets
 from ._classes import SECRETS, Declared, ignores_extra, is_users, keys_of, sees_input
@@ -41,6 +44,16 @@ _BASE64 = {"type": "string", "contentEncoding": "base64"}
 _LONG_EXPONENT = re.compile(r"[eE][-+_]*\d[\d_]{4,}\s*$")
 _INTEGER = re.compile(r"-?\d{1,19}")
 _NANOSECONDS = re.compile(r"\.\d{6}0*[1-9]")
+_TIMES = "datetime", "time"
+_PARSED_KEYS = (
+    *_TIMES,
+    "date",
+    "timedelta",
+    "int",
+    "float",
+    "decimal",
+    "uuid",
+)  # Several texts stand for one such value.
 # Limit (python): Characters that pad the texts of a JSON list to one width, as an array: {}. The value is refused.
 _MAX_PADDING = 1 << 26
 
@@ -124,7 +137,7 @@ class ForReading(Generator):
             (inner if "ref" in schema else found)["x-open"] = True
         if form in ("decimal", "fraction") or inner.get("format") == "fraction":
             inner["x-number"] = "decimal" if form == "decimal" else "fraction"
-        if form in ("timedelta", "datetime", "dict", "bytes", "float"):
+        if form in (*_PARSED_KEYS, "dict", "bytes", "json"):
             inner["x-form"] = form
         if form == "dict" and "keys_schema" in schema:
             inner["propertyNames"] = self.generate_inner(schema["keys_schema"])
@@ -216,7 +229,7 @@ def _of_library(name: str, value: Any) -> Any:
 class Reviver:
     """Puts bytes, arrays and declared objects into JSON where its schema has them. pydantic knows none of them.
 
-    With is_from_go, null for a collection or bytes is an empty one.
+    With is_from_go, null for a collection or bytes is an empty one. has_json says that the schema has pydantic's Json.
     """
 
     def __init__(
@@ -225,13 +238,15 @@ class Reviver:
         declared: Mapping[type, Declared],
         dropped: set[str] | None,
         is_from_go: bool,
+        has_json: bool,
     ) -> None:
         self._definitions, self._declared = whole.get("$defs", {}), declared
         self._dropped = dropped  # As in Reader.
         self._is_from_go = is_from_go
+        self._sees_all = has_json or bool(declared)  # Whether numbers, booleans and null may change.
         self.has_changed = False
         self.has_nanoseconds = False  # Whether a time has digits that a datetime drops.
-        self.excused: list[Any] = []  # The integers and nulls of Go that stand for another type.
+        self.excused: list[Any] = []  # The values that stand for another type, such as the integers and nulls of Go.
         self.secrets: list[Any] = []
 
     def revive(self, data: Any, schema: Any, durations: Durations, is_open: bool = False) -> Any:
@@ -241,7 +256,9 @@ class Reviver:
         """
         is_rounded = type(data) is int and _is_rounded(data)
         is_of_go = self._is_from_go if data is None else type(data) is int and durations.is_here()
-        if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._declared or is_of_go or is_rounded):
+        may_be_duration = self._is_from_go and type(data) is int and _may_be_nanoseconds(data)
+        is_suspect = is_of_go or is_rounded or may_be_duration
+        if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._sees_all or is_suspect):
             return data
         schema = resolved(schema, self._definitions)
         is_open |= "x-open" in schema
@@ -253,6 +270,8 @@ class Reviver:
             data = self._of_go(data, schema, durations)
             if isinstance(data, (timedelta, bytes)):
                 return data
+        if may_be_duration and not is_open:
+            _check_seconds(data, list(_choices([schema], self._definitions)))
         if is_rounded and not is_open and schema.get("x-form") == "float":
             raise Refused("is an integer that a float would round: send a float, or annotate it with int")
         if schema.get("anyOf") or schema.get("oneOf"):
@@ -262,12 +281,16 @@ class Reviver:
             if self._is_from_go and len(fitting) > 1 and isinstance(data, (list, dict)):
                 choices = [choice for choice in fitting if _may_be(data, choice, self._definitions)] or choices
             return self.revive(data, {**_choose(data, choices), "anyOf": None}, durations, is_open)
+        if schema.get("x-form") == "json" and not isinstance(data, str) and not is_open:
+            self.has_changed = True
+            self.excused.append(data)
+            return json.dumps(data)  # pydantic writes the value of a Json, but reads only its text.
         if isinstance(data, dict):
             return self._object(data, schema, durations, is_open)
         if isinstance(data, str) and schema.get("contentEncoding") == "base64" and "format" not in schema:
             self.has_changed = True
             return _decoded(data)
-        if isinstance(data, str) and schema.get("x-form") == "datetime" and _NANOSECONDS.search(data):
+        if isinstance(data, str) and schema.get("x-form") in _TIMES and _NANOSECONDS.search(data):
             self.has_nanoseconds = True
         if isinstance(data, str) and schema.get("x-form") == "timedelta":
             _check_microseconds(data)
@@ -276,7 +299,12 @@ class Reviver:
         if schema.get("format") == "ndarray":
             self.has_changed = True
             return _array(data)
+        if schema.get("uniqueItems") and not is_open and (form := self._form(schema.get("items"))) in _TIMES:
+            _check_distinct({item for item in data if isinstance(item, str)}, form, "items")
         return [at(i, self.revive, item, _item(schema, i), durations.below(i), is_open) for i, item in enumerate(data)]
+
+    def _form(self, schema: Any) -> str:
+        return str(resolved(schema or {}, self._definitions).get("x-form", ""))
 
     def _of_go(self, data: int | None, schema: dict[str, Any], durations: Durations) -> Any:
         """Returns what an integer or a nil of Go stands for. It stays as it is if schema has its type."""
@@ -310,9 +338,14 @@ class Reviver:
             key: at(key, self.revive, item, known.get(key, others), durations.below(key), is_open)
             for key, item in data.items()
         }
-        if resolved(schema.get("propertyNames", {}), self._definitions).get("x-form") == "timedelta":
+        form = self._form(schema.get("propertyNames"))
+        if form == "timedelta":
             for key in data:
                 at(key, _check_microseconds, key)
+        if form in _TIMES:
+            self.has_nanoseconds |= any(_NANOSECONDS.search(str(key)) for key in data)
+        if form in _PARSED_KEYS and not is_open:
+            _check_distinct(data, form, "keys")
         if "propertyNames" in schema and durations.of_keys().is_here():
             return {self._key(key, schema["propertyNames"], durations): item for key, item in revived.items()}
         return revived
@@ -395,6 +428,37 @@ def _duration(nanoseconds: int, schema: dict[str, Any], durations: Durations) ->
             "send a time.Duration after Round(time.Microsecond), or seconds as a float64"
         )
     return timedelta(microseconds=nanoseconds // 1000)
+
+
+def _may_be_nanoseconds(number: int) -> bool:
+    """Reports whether an integer is whole milliseconds, or at least a second, if it counts nanoseconds.
+
+    As seconds, that would be a multiple of 11.57 days, or more than 31 years.
+    """
+    return abs(number) >= 10**9 or (number != 0 and number % 10**6 == 0)
+
+
+def _check_seconds(number: int, choices: list[dict[str, Any]]) -> None:
+    """Refuses such an integer for a timedelta. Go cannot tell a type that is defined as time.Duration from int64."""
+    if any(_takes_as_it_is(number, each) or each.get("x-form") == "float" or "x-open" in each for each in choices):
+        return
+    if any(choice.get("x-form") == "timedelta" for choice in choices):
+        raise Refused(
+            f"is the integer {number}, which may be seconds or nanoseconds: "
+            "send a time.Duration itself and no type that is defined as one, or seconds as a float64"
+        )
+
+
+def _check_distinct(texts: Collection[Any], form: str, what: str) -> None:
+    """Refuses texts of which two stand for one value, as times do that differ only in nanoseconds."""
+    with contextlib.suppress(ValidationError):  # The validation of the whole value says more.
+        if len(_set_validator(form).validate_python(list(texts))) < len(texts):
+            raise Refused(f"has two {what} that are the same {form} in Python: annotate its {what} with str")
+
+
+@functools.cache
+def _set_validator(form: str) -> SchemaValidator:
+    return SchemaValidator({"type": "set", "items_schema": {"type": form}})
 
 
 def _check_microseconds(text: str) -> None:
@@ -493,7 +557,9 @@ def _choose(data: Any, choices: list[dict[str, Any]]) -> dict[str, Any]:
 
     def fit(choice: dict[str, Any]) -> tuple[bool, int]:
         if not _has_type(data, choice):
-            return False, -1
+            return False, 0 if choice.get("x-form") == "json" else -1
+        if isinstance(data, str) and choice.keys() <= {"type", "title", "description"} and "type" in choice:
+            return True, 2
         if not isinstance(data, dict):
             stays = choice.keys().isdisjoint(("contentEncoding", "x-declared")) and choice.get("format") != "ndarray"
             return True, stays

@@ -378,7 +378,12 @@ class Codec:
     @functools.cached_property
     def _encoded(self) -> Encoded | None:
         whole = self.core_schema()
-        return Encoded(whole, self._declared) if any(map(encoder_of, nodes(whole))) else None
+        return Encoded(whole, self._declared) if self._classes.has_json or any(map(encoder_of, nodes(whole))) else None
+
+    def check_argument(self, value: Any) -> None:
+        """Raises Refused if a function would misread the plain JSON of value. As a result, that is read rightly."""
+        if self._classes.has_json and self._encoded:
+            self._encoded.check_json(self._dump_or_keep(value, "json", round_trip=False), [self._encoded.schema])
 
     @functools.cached_property
     def bytes_encoding(self) -> str | None:
@@ -408,7 +413,7 @@ class Codec:
         """Is like read, for plain JSON. is_from_go and durations are as in Reviver."""
         if type(data) in self._simple and is_plain(data):
             return data
-        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go)
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go, self._classes.has_json)
         try:
             revived = reviver.revive(data, self._schema["prefixItems"][0], durations)
             if reviver.has_nanoseconds:  # A refusal would stop each program that sends Go's time.Now().
@@ -446,7 +451,7 @@ class Codec:
         return not self._simple and _written.may_differ(self.core_schema())
 
     def _revived(self, data: Any, dropped: set[str]) -> Any:
-        reviver = _schema.Reviver(self._schema, self._declared, dropped, False)
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, False, self._classes.has_json)
         return reviver.revive(data, self._schema["prefixItems"][0], NO_DURATIONS)
 
     def takes_base64(self) -> bool:
