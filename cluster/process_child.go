@@ -150,7 +150,7 @@ func (b assignment) report(send func([]byte) error, p *childProcess, wrong error
 	} else {
 		c.Host = p.host.ID
 	}
-	text, err := encode(context.Background(), false, c, "readiness", b.Kind, sameProgram{})
+	text, err := encode(context.Background(), readsGo, c, "readiness", b.Kind, sameProgram{})
 	if err != nil {
 		return err
 	}

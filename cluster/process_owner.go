@@ -179,7 +179,7 @@ func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place P
 	if err != nil {
 		return p, err
 	}
-	task, err := encode(ctx, false, n.assignment(name, kind), "assignment", kind.Name, sameProgram{})
+	task, err := encode(ctx, readsGo, n.assignment(name, kind), "assignment", kind.Name, sameProgram{})
 	if err != nil {
 		return p, err
 	}

@@ -33,12 +33,12 @@ func (f Func[Arg, Ret]) Send(ctx context.Context, p *Portal, arg Arg) (err error
 		return err
 	}
 	m := sending.Message{Endpoint: string(f)}
-	if m.Arg, err = encode(ctx, false, arg, argument, string(f), peer); err != nil {
+	if m.Arg, err = encode(ctx, readsGo, arg, argument, string(f), peer); err != nil {
 		return err
 	}
 	if value.HasJSONForm(m.Arg) { // The endpoint may ask for it when arg has changed.
 		m.JSON = new(sending.JSONForm)
-		m.JSON.Arg, m.JSON.Err = encode(ctx, true, arg, argument, string(f), peer)
+		m.JSON.Arg, m.JSON.Err = encode(ctx, readsJSON, arg, argument, string(f), peer)
 	}
 	return p.send(ctx, &m)
 }

@@ -25,7 +25,7 @@ type Topic[T any] string
 // for the subscribers' nodes, and waits up to 2 seconds for those that do not answer. The same holds after ten minutes
 // without values, if nobody subscribes. So a hook of [OnEnd] that publishes needs [Node.Drain] before Close.
 func (t Topic[T]) Publish(ctx context.Context, n *Node, key string, v T) error {
-	payload, err := encode(ctx, false, v, "message", string(t), topicPeer{n})
+	payload, err := encode(ctx, readsGo, v, "message", string(t), topicPeer{n})
 	if err != nil {
 		return err
 	}

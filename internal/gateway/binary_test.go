@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -51,6 +52,9 @@ func TestRun_acceptChoosesBetweenBytesAndJSON(t *testing.T) {
 		{"numbers", web.Bytes, "hi", "*/*", web.JSON, "[2]"},
 		{"boxed", web.Bytes, "hi", "*/*", web.Bytes, "hi"},
 		{"named", web.Bytes, "hi", "*/*", web.Bytes, "hi"},
+		{"boxed", web.JSON, `"aGk="`, web.Bytes, web.Bytes, "hi"},
+		{"named", web.JSON, `"aGk="`, web.Bytes, web.Bytes, "hi"},
+		{"named", web.JSON, `"aGk="`, "*/*", web.JSON, `"aGk="`},
 		{"none", web.Bytes, "hi", "*/*", web.Bytes, ""},
 		{"clip", web.Bytes, "hi", "*/*", web.JSON, `["PT2S","00000000-0000-0000-0000-000000000000"]`},
 		{"json", web.Bytes, "null", "*/*", web.Bytes, ""},
@@ -90,5 +94,25 @@ func TestRun_streamTakesBytesIfTheClientAcceptsIt(t *testing.T) {
 	}
 	if p := w.problem(w.do("POST", path, `"YQ=="`, "Accept: "+web.Bytes)); p.Status != 406 {
 		t.Errorf("for a client that accepts only bytes: %+v", p)
+	}
+}
+
+func TestRun_eachValueOfATaskKeepsItsTypeAfterAnUpload(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{})
+	type png []byte
+	const parts = cluster.Task[[]byte, png, cluster.None, any, any]("parts")
+	_, err := w.far.Spawn(t.Context(), "media", parts.Serve(
+		func(ctx context.Context, c *cluster.Child[png, cluster.None, any], b []byte) (any, error) {
+			return b, errors.Join(c.Started(ctx, png("one")), c.Send(ctx, []byte("two")), c.Send(ctx, "bird"), c.Send(ctx, time.Second))
+		}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, body := w.do("POST", "/v1/actors/media/parts", "three", "Content-Type: "+web.Bytes, "Accept: "+web.Frames)
+	for _, want := range []string{"\none", "\ntwo", `"value":"bird"`, `"value":"PT1S"`, "\nthree"} {
+		if !strings.Contains(body, want) {
+			t.Errorf("%q is missing in %s", want, body)
+		}
 	}
 }

@@ -56,11 +56,10 @@ func isInteger(text []byte) bool {
 }
 
 // Correct returns text, which package json has written for v, with each duration in ISO 8601, and a hidden fraction after
-// each whole float; see [Hide]. The output of a marshaler stays as it is.
-func Correct(text []byte, v any) []byte {
+// each whole float; see [Hide]. It writes each part anew that [IsMiswritten]. The output of a marshaler stays as it is.
+func Correct(text []byte, v any) ([]byte, error) {
 	m := marker{inInterfaces: true}
-	text, _ = m.correct(text, v) // Only its checks can fail.
-	return text
+	return m.correct(text, v)
 }
 
 // A marker reads text beside the value that it stands for. marked is the result for the first copied bytes. After an
@@ -110,11 +109,12 @@ func (m *marker) value(v reflect.Value) error {
 	switch kind, first := v.Kind(), m.Rest[0]; {
 	case !v.IsValid(), !m.mayMatter(v.Type()):
 		m.Value()
+	case IsMiswritten(v):
+		size := len(m.Value())
+		return cmp.Or(m.rewrite(size, len(m.Rest), Writable(v)), m.checkPromoted(v))
 	case hasMarshaler(v):
 		m.Value()
-		if m.checks {
-			return CheckPromoted(v)
-		}
+		return m.checkPromoted(v)
 	case first == '[' && (kind == reflect.Slice || kind == reflect.Array):
 		return m.elements(v)
 	case first == '{' && kind == reflect.Struct:
@@ -125,6 +125,13 @@ func (m *marker) value(v reflect.Value) error {
 		return m.leaf(v, m.Value())
 	}
 	return nil
+}
+
+func (m *marker) checkPromoted(v reflect.Value) error {
+	if !m.checks {
+		return nil
+	}
+	return CheckPromoted(v)
 }
 
 var errNotUTF8 = errors.New("has no form in JSON: the text is not UTF-8; use bytes, which become base64")
@@ -173,11 +180,16 @@ func (m *marker) fields(v reflect.Value) error {
 
 func (m *marker) entries(v reflect.Value) error {
 	elements := make(map[string]reflect.Value, v.Len())
+	miswritten := map[string]reflect.Value{}
 	for key, element := range v.Seq2() {
 		if err := m.checkKey(key); err != nil {
 			return fmt.Errorf("has a key that %w", err)
 		}
-		elements[nameOf(key)] = element
+		name := nameOf(key)
+		elements[name] = element
+		if IsMiswrittenKey(key) {
+			miswritten[name] = key
+		}
 	}
 	for m.Next() {
 		name := m.Name()
@@ -185,6 +197,11 @@ func (m *marker) entries(v reflect.Value) error {
 		if v.Type().Key() == durationType {
 			n, _ := strconv.ParseInt(text, 10, 64) // Package json has written it.
 			m.replace(len(name), len(":")+len(m.Rest), quotedDuration(reflect.ValueOf(n)))
+		}
+		if key, ok := miswritten[text]; ok {
+			if err := m.rewriteKey(name, key); err != nil {
+				return err
+			}
 		}
 		if err := m.member(name, elements[text]); err != nil {
 			return err
@@ -224,10 +241,13 @@ func (m *marker) mayMatter(t reflect.Type) bool {
 }
 
 func (m *marker) isSimple(t reflect.Type) bool {
+	if t.PkgPath() != "" && reflect.PointerTo(t).NumMethod() > 0 { // So has a duration.
+		return false
+	}
 	if t.Kind() == reflect.String {
 		return !m.checksText
 	}
-	return t.Kind() <= reflect.Uintptr && t != durationType
+	return t.Kind() <= reflect.Uintptr
 }
 
 // hasMarshaler reports whether package json lets a method write v.

@@ -45,7 +45,10 @@ func TestCorrect_leavesNoFloatAsAnInteger(t *testing.T) {
 		`[10,{"a":1},10]`:                                           []any{json.Number("10"), json.RawMessage(`{ "a": 1 }`), big.NewInt(10)},
 	} {
 		text, err := json.Marshal(v)
-		if got := Reveal(Correct(text, v)); string(got) != want {
+		if err == nil {
+			text, err = Correct(text, v)
+		}
+		if got := Reveal(text); string(got) != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}
 	}

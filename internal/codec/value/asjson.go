@@ -36,9 +36,15 @@ func marshalJSON(v any) (text JSON, err error) {
 		return nil, fmt.Errorf("value has no form in JSON: %w", err)
 	}
 	if s.needsCorrection {
-		text = gojson.Correct(text, v)
+		return correct(text, v)
 	}
 	return text, nil
+}
+
+// correct is [gojson.Correct], which may call marshalers.
+func correct(text []byte, v any) (_ JSON, err error) {
+	defer catch(&err)
+	return gojson.Correct(text, v)
 }
 
 // stdJSON returns what encoding/json writes for v, without the escapes for HTML.
@@ -59,7 +65,7 @@ func stdJSON(v any) (text JSON, err error) {
 // A scanner searches a value for data that encoding/json would lose without an error.
 type scanner struct {
 	needsCBOR       bool // A part has a name or a form that encoding/json would not use.
-	needsCorrection bool // encoding/json would write a float or a duration as an integer.
+	needsCorrection bool // encoding/json would write a float or a duration as an integer, or miswrite a part.
 	isDepthOnly     bool // Check only the depth, and also inside types that have marshalers.
 }
 
@@ -130,6 +136,9 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 
 // key scans the key of a map.
 func (s *scanner) key(v reflect.Value, p *plan, levels int) error {
+	if p.pairs&byText != 0 && gojson.IsMiswrittenKey(v) {
+		s.needsCorrection = true
+	}
 	if s.isDepthOnly || p.writes&p.embedded&byText == 0 {
 		return s.value(v, p, levels)
 	}
@@ -170,7 +179,9 @@ func refusal(err error) error {
 // check examines v without its parts. isDone reports that the parts need no scan.
 func (s *scanner) check(v reflect.Value, p *plan) (isDone bool, err error) {
 	if p.writes&textual != 0 {
-		if writesItself(v, p) {
+		isMiswritten := gojson.IsMiswritten(v)
+		s.needsCorrection = s.needsCorrection || isMiswritten
+		if isMiswritten || writesItself(v, p) {
 			return true, checkPromoted(v, p)
 		}
 		if p.isOpaque { // encoding/json calls no method that needs a pointer, and would write {}.
@@ -213,10 +224,18 @@ func (e *encoder) forJSON(v reflect.Value, p *plan) error {
 	if err := checkPromoted(v, p); err != nil {
 		return err
 	}
-	text, err := stdJSON(addressable(v).Addr().Interface())
+	text, err := stdJSON(writable(v, p).Addr().Interface())
 	e.WriteString(tagEmbedded)
 	e.bytes(majorBytes, text)
 	return err
+}
+
+// writable returns v with an address, for its textual methods.
+func writable(v reflect.Value, p *plan) reflect.Value {
+	if p.typ == timeType {
+		return reflect.ValueOf(gojson.Writable(v)).Elem()
+	}
+	return addressable(v)
 }
 
 // quoted writes a field with the option string.

@@ -347,8 +347,9 @@ func (e *encoder) entries(v reflect.Value, p *plan) error {
 
 // key writes a key of a map. If arrived is not nil, it checks that the reader can use the key.
 func (e *encoder) key(v reflect.Value, p *plan, arrived map[any]bool) error {
-	if e.toJSON && p.writes&byText != 0 && v.Kind() != reflect.String {
-		text, err := byText.first().write(v)
+	isText := p.pairs&byText != 0 || p.writes&byText != 0 && v.Kind() != reflect.String
+	if e.toJSON && isText {
+		text, err := byText.first().write(writable(v, p))
 		e.bytes(majorText, text)
 		return err
 	}

@@ -42,14 +42,21 @@ func HasJSONForm(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+ma
 // IsJSON reports whether data is a payload in JSON.
 func IsJSON(data []byte) bool { return bytes.HasPrefix(data, []byte(mark+tagEmbedded)) }
 
-// IsBinary reports whether only CBOR shows that a value of type t is bytes. That holds for a named slice of them, but not for
-// a []byte, which is always raw. t may be nil.
+// IsBinary reports whether a value of type t is bytes in CBOR, and has no text of its own. t may be nil.
 func IsBinary(t reflect.Type) bool {
-	if t == nil || t == bytesType {
+	if t == nil {
 		return false
 	}
 	p := planOf(indirect(t))
 	return p.writes&textual == 0 && (p.base == bytesType || p.writes&byBinary != 0)
+}
+
+// IsByteSlice reports whether t is a slice of bytes whose JSON is the base64 of its CBOR. t may be nil.
+func IsByteSlice(t reflect.Type) bool {
+	if t == nil || t.Kind() != reflect.Slice {
+		return false
+	}
+	return t.Elem() == bytesType.Elem() && planOf(t).writes == 0
 }
 
 // Nothing is the payload of an empty struct.

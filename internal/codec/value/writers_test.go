@@ -1,13 +1,16 @@
 package value_test
 
 import (
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"math"
 	"math/big"
+	"net"
 	"net/netip"
 	"net/url"
 	"reflect"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -212,7 +215,7 @@ func TestJSON_refusesWhatAnEmbeddedFieldWouldDrop(t *testing.T) {
 		{struct{ withTime }{withTime{noon, 1}}, "field N "},
 		{withPointer{&noon, 1}, "field N "},
 		{&withBig{*big.NewInt(5), 1}, "field N "},
-		{withBig{*big.NewInt(5), 1}, "field Int "},
+		{withBig{*big.NewInt(5), 1}, "field N "},
 		{withBigPointer{big.NewInt(5), 1}, "field N "},
 		{withBigPointer{nil, 1}, "field N "},
 		{withAddr{addr, 1}, "field N "},
@@ -268,5 +271,89 @@ func TestJSON_readerRefusesWhatAnEmbeddedFieldWouldDrop(t *testing.T) {
 				t.Errorf("%s: got %+v, %v", name, into, err)
 			}
 		}
+	}
+}
+
+type (
+	// An inDozens and a dozensKey have methods that need a pointer.
+	inDozens  int
+	dozensKey int
+	// A prefixed is a string, whose MarshalText package json skips in a key.
+	prefixed string
+	// An onlyWritten is read by its fields, so it must be written by them.
+	onlyWritten struct{ N int }
+	unwritable  int
+)
+
+func (d *inDozens) MarshalJSON() ([]byte, error) { return json.Marshal(int(*d) / 12) }
+
+func (d *inDozens) UnmarshalJSON(text []byte) error { return (*dozensKey)(d).UnmarshalText(text) }
+
+func (d *dozensKey) MarshalText() ([]byte, error) { return (*inDozens)(d).MarshalJSON() }
+
+func (d *dozensKey) UnmarshalText(text []byte) error {
+	n, err := strconv.Atoi(string(text))
+	*d = dozensKey(n * 12)
+	return err
+}
+
+func (p prefixed) MarshalText() ([]byte, error) { return []byte("#" + p), nil }
+
+func (p *prefixed) UnmarshalText(text []byte) error {
+	*p = prefixed(text[1:])
+	return nil
+}
+
+func (*onlyWritten) MarshalJSON() ([]byte, error) { return []byte("0"), nil }
+
+func (*unwritable) MarshalJSON() ([]byte, error) { return nil, errors.New("out of order") }
+
+func (*unwritable) UnmarshalJSON([]byte) error { return nil }
+
+func TestJSON_writesWithTheMethodThatReads(t *testing.T) {
+	t.Parallel()
+	for want, v := range map[string]any{
+		`2`:                         inDozens(24),
+		`"2"`:                       dozensKey(24),
+		`[2]`:                       [1]inDozens{24},
+		`{"D":2,"E":3}`:             struct{ D, E inDozens }{24, 36},
+		`{"a":2}`:                   map[string]inDozens{"a": 24},
+		`{"2":3}`:                   map[dozensKey]inDozens{24: 36},
+		`{"#a":"#b"}`:               map[prefixed]prefixed{"a": "b"},
+		`{"N":1}`:                   onlyWritten{1},
+		`{"N":5}`:                   struct{ N big.Int }{*big.NewInt(5)},
+		`"1/3"`:                     *big.NewRat(1, 3),
+		`"192.0.2.1"`:               net.ParseIP("192.0.2.1"),
+		`{"V":"PT1S","Valid":true}`: sql.Null[time.Duration]{V: time.Second, Valid: true},
+	} {
+		for way := range jsonWays {
+			wantJSON(t, way, v, want)
+		}
+	}
+	type named struct {
+		All map[prefixed]inDozens `cbor:"all"`
+	}
+	wantJSON(t, "actor", named{map[prefixed]inDozens{"a": 24}}, `{"all":{"#a":2}}`)
+	for name, way := range jsonWays {
+		if text, err := way.write(struct{ U unwritable }{}); err == nil || !strings.Contains(err.Error(), "out of order") {
+			t.Errorf("%s: got %s, %v", name, text, err)
+		}
+	}
+}
+
+func TestJSON_keepsTheInstantOfATimeWhoseOffsetHasSeconds(t *testing.T) {
+	t.Parallel()
+	type named struct {
+		At map[time.Time]time.Time `cbor:"at"`
+	}
+	at := time.Date(1880, 1, 1, 1, 0, 0, 0, time.FixedZone("LMT", 53*60+28))
+	const text = `"1880-01-01T00:06:32Z"`
+	for name, way := range jsonWays {
+		if got, err := way.write([]any{at, &at, map[time.Time]int{at: 1}}); got != "["+text+","+text+",{"+text+":1}]" {
+			t.Errorf("%s: got %s, %v", name, got, err)
+		}
+	}
+	if got, err := asJSON(named{map[time.Time]time.Time{at: at}}); got != `{"at":{`+text+":"+text+"}}" {
+		t.Errorf("got %s, %v", got, err)
 	}
 }
