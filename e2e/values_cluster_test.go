@@ -23,7 +23,8 @@ const valuesSource = "./e2e/testdata/values"
 // A valuesRelease has those programs, with the libraries of one release.
 type valuesRelease struct {
 	name, commands, dir, python, node string
-	hasGo                             bool // Go queues runs since 0.6.0.
+	hasGo                             bool     // Go queues runs since 0.6.0.
+	env                               []string // For all its programs.
 }
 
 // prepareValues builds the programs for rows with the source at root. commands is the directory of that release's commands.
@@ -109,7 +110,7 @@ func (c *valuesCluster) startServer(r *valuesRelease) {
 func (c *valuesCluster) start(r *valuesRelease, env []string, name string, args ...string) *program {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = r.dir
-	return launch(c.T, env, cmd)
+	return launch(c.T, slices.Concat(env, r.env), cmd)
 }
 
 // joining returns the variables of a new machine.

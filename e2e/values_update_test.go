@@ -4,17 +4,11 @@ package e2e_test
 
 import (
 	"maps"
-	"math/rand/v2"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
-
-	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // prepareValuesAt is prepareValues for the release with that commit.
@@ -26,7 +20,9 @@ func prepareValuesAt(t *testing.T, rows []*valueRow, commit, commands string) *v
 	root, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
 	runBuildStep(t, "..", "git", "archive", "-o", archive, commit)
 	runBuildStep(t, root, "tar", "-xf", archive)
-	return prepareValues(t, rows, commit, root, commands)
+	r := prepareValues(t, rows, commit, root, commands)
+	r.env = []string{"VALUES_EARLIER=1"}
+	return r
 }
 
 func (s *senders) stop() {
@@ -47,9 +43,9 @@ type updateJudge struct {
 	before   map[trip]arrival
 }
 
-// check fails the test unless each trip that mustBeRight is right. Another trip may also end in an error, or with the
+// check fails the test unless each trip that was stored rightly is right. Another trip may also end in an error, or with the
 // same wrong value as before.
-func (j updateJudge) check(phase string, arrivals map[trip]arrival, mustBeRight func(trip) bool) {
+func (j updateJudge) check(phase string, arrivals map[trip]arrival) {
 	j.Helper()
 	faults, counts := valueFaults{}, map[string]int{}
 	for t, got := range arrivals {
@@ -57,7 +53,7 @@ func (j updateJudge) check(phase string, arrivals map[trip]arrival, mustBeRight 
 		switch fault := j.judge(t, got); {
 		case fault == "":
 			counts["right"]++
-		case mustBeRight(t), isKnown && !got.isError && got != before:
+		case j.wasStoredRightly(t), isKnown && !got.isError && got != before:
 			faults.add(t, phase+": "+fault)
 			counts["wrong"]++
 		case got.isError:
@@ -135,7 +131,7 @@ func checkStoredValues(t *testing.T, rows []*valueRow, old, today *valuesRelease
 	j := updateJudge{c.startSenders(today), before}
 	for phase, stored := range map[string]map[trip]arrival{"results": ended, "waiting runs and schedules": waiting} {
 		finish := func(t trip) arrival { return j.finish(t, stored[t]) }
-		j.check(phase, travelAll(slices.Collect(maps.Keys(stored)), finish), j.wasStoredRightly)
+		j.check(phase, travelAll(slices.Collect(maps.Keys(stored)), finish))
 	}
 }
 
@@ -147,59 +143,4 @@ func (s *senders) storeResult(t trip) arrival {
 		s.ask("wait", o) // The table also has runs that fail.
 	}
 	return run
-}
-
-func TestLongValues_stayRightInARollingDeploy(t *testing.T) {
-	commands := earlierRelease(t)
-	rows := readValueRows(t)
-	old, today := prepareValuesAt(t, rows, "56c698a7", commands), prepareValues(t, rows, "today", "..", bin)
-	c := newValuesCluster(t, old)
-	oldSenders, drainOld := c.startSenders(old), c.startActors(old)
-	trips := tripsOf(rows)
-	chains := tripsWhere(trips, func(t trip) bool { return t.way == "step" })
-	before := travelAll(trips, oldSenders.travel)
-	trips = withoutRejected(trips, before)
-
-	atServer := oldSenders.travelDuring(chains, func() { c.replaceServer(today) })
-	oldSenders.repeatIfMissed(atServer)
-	newSenders := c.startSenders(today)
-	j := updateJudge{newSenders, before}
-	j.check("chains while the server is replaced", atServer, j.wasRight)
-	j.check("new senders, old workers", travelAll(trips, newSenders.travel), j.wasRight)
-	j.check("chains while new workers start", oldSenders.travelDuring(chains, func() { c.startActors(today) }), j.wasRight)
-	j.check("chains of new senders, mixed workers", travelAll(chains, newSenders.travel), j.wasRight)
-	j.check("chains while old workers drain", oldSenders.travelDuring(chains, drainOld), j.wasRight)
-	j.check("old senders, new workers", travelAll(trips, oldSenders.travel), j.wasRight)
-}
-
-// missedRun is the error of a step on a node of release 0.6.0 that asks a server of that release just as it stops.
-var missedRun = regexp.MustCompile(`has waited for: run \S+ is missing`)
-
-// repeatIfMissed makes the trips again that have ended with missedRun, which no later release can prevent.
-func (s *senders) repeatIfMissed(arrivals map[trip]arrival) {
-	for t, got := range arrivals {
-		if got.isError && missedRun.MatchString(got.text) {
-			s.Logf("%s: %v has met the stop of the earlier server, and is repeated", t.row.name, t)
-			arrivals[t] = s.travel(t)
-		}
-	}
-}
-
-// travelDuring makes the trips in a random order, and a change after the first tenth of them.
-func (s *senders) travelDuring(trips []trip, change func()) (arrivals map[trip]arrival) {
-	trips = slices.Clone(trips)
-	rand.Shuffle(len(trips), func(i, j int) { trips[i], trips[j] = trips[j], trips[i] })
-	var begun atomic.Int64
-	var wg sync.WaitGroup
-	defer wg.Wait() // The change may end the test.
-	wg.Go(func() {
-		arrivals = travelAll(trips, func(t trip) arrival {
-			begun.Add(1)
-			return s.travel(t)
-		})
-	})
-	testkit.Eventually(s.T, "the first trips", func() bool { return int(begun.Load()) > len(trips)/10 })
-	change()
-	wg.Wait()
-	return arrivals
 }

@@ -48,6 +48,28 @@ type (
 	}
 )
 
+// These are the other types of the table.
+type (
+	Timeout time.Duration
+	Dozens  int
+	Tag     string
+)
+
+func (d *Dozens) MarshalJSON() ([]byte, error) { return json.Marshal(int(*d) / 12) }
+
+func (d *Dozens) UnmarshalJSON(text []byte) error {
+	err := json.Unmarshal(text, (*int)(d))
+	*d *= 12
+	return err
+}
+
+func (t Tag) MarshalText() ([]byte, error) { return []byte("#" + t), nil }
+
+func (t *Tag) UnmarshalText(text []byte) error {
+	*t = Tag(text[1:])
+	return nil
+}
+
 // An order is a request of the test to a sender. values_test.go explains it.
 type order struct{ Verb, Sender, Actor, Endpoint, Row, Name, ID, After, Source string }
 
@@ -104,6 +126,14 @@ func add[Arg, T any](id string, arg Arg, valueOf func(Arg) T, sources map[string
 	rows[id] = r
 }
 
+// noWait lets a rejected value fail at once. In earlier releases, that is the default, and has no option.
+func noWait() time.Duration {
+	if os.Getenv("VALUES_EARLIER") != "" {
+		return 0
+	}
+	return -1
+}
+
 func send[Arg, Ret any](ctx context.Context, p *cluster.Portal, o order, f cluster.Func[Arg, Ret], arg Arg, show func(Ret) string) (string, error) {
 	var run *cluster.Run[Ret]
 	var err error
@@ -112,9 +142,9 @@ func send[Arg, Ret any](ctx context.Context, p *cluster.Portal, o order, f clust
 		got, err := f.Call(ctx, p, arg)
 		return show(got), err
 	case "schedule":
-		return "", f.Schedule(ctx, p, o.Name, arg, cluster.Schedule{Cron: "0 0 29 2 *", Options: cluster.RunOptions{DeployWait: -1}})
+		return "", f.Schedule(ctx, p, o.Name, arg, cluster.Schedule{Cron: "0 0 29 2 *", Options: cluster.RunOptions{DeployWait: noWait()}})
 	case "queue":
-		run, err = f.Queue(ctx, p, arg, cluster.RunOptions{After: strings.Fields(o.After), DeployWait: -1}) // A rejected value must fail at once.
+		run, err = f.Queue(ctx, p, arg, cluster.RunOptions{After: strings.Fields(o.After), DeployWait: noWait()})
 	case "tick":
 		run, err = f.RunSchedule(ctx, p, o.Name)
 	case "wait":

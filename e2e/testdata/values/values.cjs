@@ -29,8 +29,9 @@ async function obey(client, { verb, actor, endpoint, row, name, id, after, sourc
   const arg = endpoint !== "take" ? {} : rows[row].whole ? value : { value };
   const show = endpoint === "give" ? describe : String;
   if (verb === "call") return show(await client.call(target, arg));
-  if (verb === "schedule") return (await client.addSchedule(name, target, { cron: "0 0 29 2 *", arg, deployWait: 0 })).name;
-  if (verb === "queue") return (await client.start(target, arg, { queue: true, deployWait: 0, ...(after && { after }) })).id;
+  const noWait = process.env.VALUES_EARLIER ? {} : { deployWait: 0 }; // See noWait in main.go.
+  if (verb === "schedule") return (await client.addSchedule(name, target, { cron: "0 0 29 2 *", arg, ...noWait })).name;
+  if (verb === "queue") return (await client.start(target, arg, { queue: true, ...noWait, ...(after && { after }) })).id;
   if (verb === "tick") return (await client.runSchedule(name)).last_run;
   const run = await client.wait(id);
   if (run.state !== "ok") throw new Error(`${run.state}: ${run.reason}`);

@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import os
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
@@ -11,13 +12,14 @@ from pathlib import Path
 from typing import Any, Optional
 from uuid import UUID
 
-from pydantic import Base64Bytes, BaseModel
+from pydantic import Base64Bytes, BaseModel, Json
 
 import tandem
 
 app = tandem.App("python-app", workers=1, concurrency=16, start_timeout="3m")
 ROWS = json.loads(Path(__file__).with_name("rows.json").read_text())
 UTC = timezone.utc
+NO_WAIT: dict[str, Any] = {} if "VALUES_EARLIER" in os.environ else {"deploy_wait": 0}  # See noWait in main.go.
 
 
 @dataclasses.dataclass
@@ -45,6 +47,10 @@ class Basket:
 
 class Encoded(BaseModel):
     png: Base64Bytes
+
+
+class Parsed(BaseModel):
+    ids: Json[list[int]]
 
 
 class Color(Enum):
@@ -83,14 +89,18 @@ for id, row in ROWS.items():
     exec(FUNCTIONS.format(id=id, type=row["python"]["type"], source=row["python"]["source"] or None))
 
 
+def after_of(order: dict[str, str]) -> dict[str, Any]:
+    return {"after": order["after"]} if order["after"] else {}
+
+
 def by_function(verb: str, endpoint: str, args: list[Any], order: dict[str, str]) -> Any:
     function = globals()[endpoint]
     if verb == "call":
         return function.remote(*args)
     if verb == "schedule":
-        return function.options(deploy_wait=0).schedule(order["name"], "0 0 29 2 *", *args).name
+        return function.options(**NO_WAIT).schedule(order["name"], "0 0 29 2 *", *args).name
     if verb == "queue":
-        return function.options(after=order["after"] or None, deploy_wait=0).queue(*args).id
+        return function.options(**after_of(order), **NO_WAIT).queue(*args).id
     return function.attach(order["id"]).result()
 
 
@@ -100,9 +110,9 @@ def by_client(verb: str, endpoint: str, args: list[Any], order: dict[str, str]) 
     if verb == "call":
         return client.call(target, arg)
     if verb == "schedule":
-        return client.add_schedule(order["name"], target, arg, cron="0 0 29 2 *", deploy_wait=0).name
+        return client.add_schedule(order["name"], target, arg, cron="0 0 29 2 *", **NO_WAIT).name
     if verb == "queue":
-        return client.start(target, arg, queue=True, after=order["after"] or None, deploy_wait=0).id
+        return client.start(target, arg, queue=True, **after_of(order), **NO_WAIT).id
     run = client.wait(order["id"])
     if run.state != "ok":
         raise RuntimeError(f"{run.state}: {run.reason}")
