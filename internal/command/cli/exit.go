@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 )
 
@@ -88,8 +89,9 @@ func oneLine(text string) string {
 
 // printError writes e for people, or for programs if asJSON is set.
 func printError(w io.Writer, e *Error, asJSON bool) {
-	message := oneLine(e.Error())
-	hint, link := oneLine(Named(e.Hint)), linkOf(e.Err)
+	// An error may quote a token that was typed in the wrong place, and standard error may be a log.
+	message := keys.HideTokens(oneLine(e.Error()))
+	hint, link := keys.HideTokens(oneLine(Named(e.Hint))), linkOf(e.Err)
 	if !asJSON {
 		fmt.Fprintln(w, "error:", actorname.InText(message))
 		if hint != "" {

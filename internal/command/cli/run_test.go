@@ -168,6 +168,14 @@ func TestRun_errorIsOneLine(t *testing.T) {
 	}
 }
 
+func TestRun_errorQuotesNoToken(t *testing.T) {
+	secret := strings.Repeat("SECRET", 5)
+	_, _, stderr := run(t, nil, "greet", "Ann", "join~tdm_"+secret+".PIN")
+	if !strings.Contains(stderr, `unexpected argument "join~tdm_xxxxx`) || strings.Contains(stderr, secret) {
+		t.Errorf("printed %q, want the token without its secret", stderr)
+	}
+}
+
 func TestRun_helpAndTopics(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                "Usage:",

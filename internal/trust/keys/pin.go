@@ -24,6 +24,14 @@ func PinOf(cert *x509.Certificate) Pin {
 // pinned matches a token with its pin. To gateways and registrars of all releases, the pin is a part of the secret.
 var pinned = lazy.Regexp(`^[\w.-]+~tdm_[A-Z2-7]{26,}\.([A-Z2-7]{26})$`)
 
+// tokenSecret matches the part of a token that must not be shown.
+var tokenSecret = lazy.Regexp(labeledPrefix + `[A-Z2-7]{26,}`)
+
+// HideTokens masks the secret of each token in text that Tandem has made.
+func HideTokens(text string) string {
+	return tokenSecret().ReplaceAllLiteralString(text, labeledPrefix+"xxxxx")
+}
+
 // PinIn returns the pin at the end of a token. ok is false if it has none.
 func PinIn(token string) (pin Pin, ok bool) {
 	parts := pinned().FindStringSubmatch(token)
