@@ -10,7 +10,7 @@ import (
 
 const (
 	ignoreFile = ".gitignore"
-	ignoreAll  = "# Tandem keeps keys or data here, which do not belong in a repository.\n*\n"
+	ignoreNote = "# Tandem keeps keys or data here, which do not belong in a repository.\n"
 )
 
 // OpenOwn is [Open] for a directory that has only Tandem's files. It also calls [KeepOutOfGit].
@@ -28,12 +28,21 @@ func KeepOutOfGit(path string) error {
 	if isWorkingDir(path) {
 		return nil
 	}
+	return ignore(path, "*\n")
+}
+
+// KeepFileOutOfGit is [KeepOutOfGit] for one file and its lock, in a directory where the user may keep others.
+func KeepFileOutOfGit(path string) error {
+	return ignore(filepath.Dir(path), ignoreFile+"\n*"+filepath.Base(path)+"*\n")
+}
+
+func ignore(path, patterns string) error {
 	for _, name := range []string{ignoreFile, ".git", "go.mod"} {
 		if _, err := os.Lstat(filepath.Join(path, name)); !errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
-	if err := ReplacePrivate(filepath.Join(path, ignoreFile), []byte(ignoreAll)); err != nil {
+	if err := ReplacePrivate(filepath.Join(path, ignoreFile), []byte(ignoreNote+patterns)); err != nil {
 		return fmt.Errorf("keep %s out of git: %w", path, err)
 	}
 	return nil

@@ -26,6 +26,15 @@ const hintResults = "give --results a directory that you can write to"
 // DefaultDir returns the directory for the results of the batches of t that share the texts of scope, such as the
 // cluster and the name of the list.
 func DefaultDir(t *Template, scope ...string) (string, error) {
+	state, err := stateDir()
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(state, "batches", fileName(t.Job.Actor, hash(scope, t.identity()))), nil
+}
+
+// stateDir returns the user's directory for the state of all commands.
+func stateDir() (string, error) {
 	base := os.Getenv("XDG_STATE_HOME")
 	if !filepath.IsAbs(base) {
 		home, err := os.UserHomeDir()
@@ -34,7 +43,7 @@ func DefaultDir(t *Template, scope ...string) (string, error) {
 		}
 		base = filepath.Join(home, ".local", "state")
 	}
-	return filepath.Join(base, "tandem", "batches", fileName(t.Job.Actor, hash(scope, t.identity()))), nil
+	return filepath.Join(base, "tandem"), nil
 }
 
 // fileName returns a name that shows people the end of text, and that k makes unique. It is valid on all systems.
@@ -64,6 +73,9 @@ func openResults(dir, joblog string) (_ *results, err error) {
 	_, err = os.Stat(dir)
 	r := &results{dir: dir, isNew: errors.Is(err, fs.ErrNotExist)}
 	state, err := statedir.Open(dir)
+	if own, _ := stateDir(); err == nil && filepath.Dir(dir) == filepath.Join(own, "batches") { // Results elsewhere are the user's.
+		err = statedir.KeepOutOfGit(own)
+	}
 	if err == nil {
 		r.lock, err = state.File(progressFile).Lock()
 	}

@@ -155,6 +155,9 @@ func Update(change func(*Saved) error) error {
 	if err == nil {
 		err = change(&all)
 	}
+	if err == nil {
+		err = statedir.KeepFileOutOfGit(path) // Many people keep ~/.config in a repository.
+	}
 	if err != nil {
 		return err
 	}
