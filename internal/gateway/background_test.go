@@ -49,6 +49,7 @@ func TestPlan_wrongHeadersAreRefused(t *testing.T) {
 		"Delay: NaN": "want a duration", "At: noon": "with its zone", "Expires: 0": "above 0s", "Delay: 1|At: 2100-01-01T00:00:00Z": "only one",
 		"Unique: ": "is empty", "Unique: 100%": "percent-encode", "Unique: a%0Ab": "control", "Delay: 1|Queue: false": "only a queued run",
 		"After: 3f2a91c4": "whole id", "After-Any: true": "something to wait for", "After: " + id + "|After-Tree: " + id: "only one",
+		"Dealy: 1h": "X-Tandem-Dealy is no header", "Queue: true|Max-Retries: 3": "X-Tandem-Max-Retries is no header",
 		"Run: 3f2a91c4": "not a UUID", "Run: ffffffff-ffff-ffff-ffff-ffffffffffff": "reserved", "Run: 00000000-0000-4000-8123-456789abcdef": "reserved",
 	} {
 		w.expect(400, want, postDouble, "1", strings.Split("X-Tandem-"+strings.ReplaceAll(headers, "|", "|X-Tandem-"), "|")...)

@@ -127,7 +127,10 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	if in.program != nil && in.Type == web.Bytes {
 		in.Input = inputBody
 	}
-	var err error
+	err := checkHeaders(r.Header)
+	if err != nil {
+		return refusal(err)
+	}
 	if err := g.readAfterList(to.w, r, in); err != nil {
 		return refusal(err)
 	}
