@@ -71,6 +71,25 @@ func TestPrivacy_theFirstProcessOfAContainerPrintsNoToken(t *testing.T) {
 	p.prints(1, `^  tandem token login admin --scope admin$`)
 }
 
+// Many people keep their home in a repository.
+func TestPrivacy_aServerWithALogFileLogsItsUserInAndGitSeesNothing(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("git is missing")
+	}
+	s := newPrivateSite(t)
+	s.logIn(s.spawnServer())
+	s.spawn("join", `joined the cluster`, []string{s.joinToken("join")}, s.td("join", s.registrar, "--pool=say=echo")...)
+	home, list := filepath.Join(s.root, "server"), filepath.Join(s.root, "list")
+	succeed(t, os.WriteFile(list, []byte("hello\n"), 0o600))
+	s.env = []string{"HOME=" + home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME="}
+	s.await(`hello`, "exec", "say", "--each", list, "--again", "--", "{}")
+	succeed(t, exec.Command("git", "init", home).Run())
+	if out, err := exec.Command("git", "-C", home, "status", "--porcelain", "-uall").CombinedOutput(); err != nil || len(out) > 0 {
+		t.Errorf("git sees %s, %v", out, err)
+	}
+}
+
 // A privateSite is a cluster whose processes write to files.
 type privateSite struct {
 	*loneTandem
@@ -130,9 +149,7 @@ func (s *privateSite) logIn(url, advice string) {
 	s.Helper()
 	s.registrar, s.gateway = url, url+enroll.PathGateway
 	if strings.Contains(advice, "token login") {
-		args := advised(s.T, advice, "token login")
-		s.expect(0, `^(ID .*\n)?$`, append([]string{"token", "list"}, args[len(args)-2:]...)...) // Nobody would use a token.
-		s.eventually(advised(s.T, s.eventually(args...), "login")...)
+		s.eventually(advised(s.T, s.eventually(advised(s.T, advice, "token login")...), "login")...)
 	} else {
 		withSecret := *s.loneTandem
 		withSecret.env = append(slices.Clip(s.env), "TANDEM_SECRET="+sharedSecret)
@@ -160,9 +177,13 @@ func (s *privateSite) addMachine() {
 
 const serverBanner = `(?s)dashboard +(\S+)\n.*(?:td|tandem) (?:token )?login .*?\n\n`
 
-func (s *privateSite) startServer() {
+func (s *privateSite) spawnServer() (url, advice string) {
 	banner := s.spawn("server", serverBanner, nil, s.td(append([]string{"server", "--name=a", "--state-dir", filepath.Join(s.root, "state")}, freePorts...)...)...)
-	s.logIn(banner[1], banner[0])
+	return banner[1], banner[0]
+}
+
+func (s *privateSite) startServer() {
+	s.logIn(s.spawnServer())
 	s.addMachine()
 	s.spawn("start", `"actor registered"`, []string{s.joinToken("join")}, s.td("start", "--join", s.registrar, "--name=started", s.pools())...)
 	s.spawn("service", `service ready`, []string{failingVar + "=service", "TANDEM_CLUSTER=" + s.registrar, s.joinToken("join")}, s.self)

@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
-// printBanner says where the server listens, and how others get in. Only the server that has made the keys prints
-// tokens, at its first start, and only to a terminal. Otherwise it makes none.
+// printBanner says where the server listens, and how others get in. The server that has made the keys logs its user in,
+// at its first start. It also prints tokens then, but only to a terminal.
 func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll.State) error {
 	ledger, err := state.Ledger()
 	if err != nil {
@@ -42,14 +42,18 @@ func (s *serverFlags) printBanner(w io.Writer, self enroll.Server, state *enroll
 	if len(s.Secret) > 0 {
 		fmt.Fprintf(&b, "With the secret in $TANDEM_SECRET, the first command logs you in. The second prints how to add a machine:\n\n  %s %s\n  %s\n\n",
 			cli.Named("tandem login"), cli.Quote("https://"+shown), cli.Named("tandem token join"))
-	} else if !isNewCluster || !logging.MayShowSecrets(w) {
-		b.WriteString("These print the commands that add a machine, and that log in an administrator:\n\n")
-		fmt.Fprintf(&b, "  %s%s\n  %s%[2]s\n\n", cli.Named("tandem token join"), s.stateArgument(), cli.Named("tandem token login admin --scope admin"))
-	} else if err := s.printFirstTokens(&b, self, state); err != nil {
+	} else if !isNewCluster {
+		s.printTokenCommands(&b)
+	} else if err := s.welcome(&b, self, state, logging.MayShowSecrets(w)); err != nil {
 		return err
 	}
 	_, err = io.WriteString(w, b.String())
 	return err
+}
+
+func (s *serverFlags) printTokenCommands(w io.Writer) {
+	fmt.Fprint(w, "These print the commands that add a machine, and that log in an administrator:\n\n")
+	fmt.Fprintf(w, "  %s%s\n  %s%[2]s\n\n", cli.Named("tandem token join"), s.stateArgument(), cli.Named("tandem token login admin --scope admin"))
 }
 
 // describeOrigin says what to do next if the server has lost its keys, or is the first with restored ones.
@@ -79,20 +83,33 @@ func (s *serverFlags) stateArgument() string {
 	return " --state-dir " + cli.Quote(s.StateDir)
 }
 
-// printFirstTokens makes a token for machines and one for the administrator, and logs this user in.
-func (s *serverFlags) printFirstTokens(w io.Writer, self enroll.Server, state *enroll.State) error {
-	expires := time.Now().Add(joinTokenLife).UTC().Truncate(time.Second)
-	join, _, err := state.Mint(enroll.Token{Kind: enroll.Join, Expires: expires, MadeBy: localUser()})
-	if err != nil {
-		return err
+// welcome makes a token for the administrator of a new cluster, and logs this user in. If showsTokens is set, it prints
+// that token, and one for machines.
+func (s *serverFlags) welcome(w io.Writer, self enroll.Server, state *enroll.State, showsTokens bool) error {
+	shown := cmp.Or(s.Fleet.Front, self.At(self.API))
+	if showsTokens {
+		expires := time.Now().Add(joinTokenLife).UTC().Truncate(time.Second)
+		join, _, err := state.Mint(enroll.Token{Kind: enroll.Join, Expires: expires, MadeBy: localUser()})
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandAt(enroll.Join, shown, join))
 	}
 	admin, _, err := state.Mint(enroll.Token{Kind: enroll.Login, Owner: "admin", Scopes: []keys.Scope{keys.Admin}, MadeBy: localUser()})
 	if err != nil {
 		return err
 	}
-	shown := cmp.Or(s.Fleet.Front, self.At(self.API))
-	fmt.Fprintf(w, "On each machine that shall run work, within a day, and with a --pool NAME=COMMAND for each program:\n\n  %s\n\n", commandAt(enroll.Join, shown, join))
-	fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandAt(enroll.Login, shown, admin))
+	if showsTokens {
+		fmt.Fprintf(w, "On your own machine:\n\n  %s\n\n", commandAt(enroll.Login, shown, admin))
+	} else {
+		s.printTokenCommands(w)
+	}
+	s.logIn(w, self, state, admin)
+	return nil
+}
+
+// logIn saves the token admin for the commands of this user.
+func (s *serverFlags) logIn(w io.Writer, self enroll.Server, state *enroll.State, admin string) {
 	own := savedCluster([]enroll.Server{self}, admin, state.Authority()) // This machine may not reach the front.
 	name := addressOf(self)
 	// A login with this name may be the only one for the cluster of the backup, or of the lost keys.
@@ -107,7 +124,6 @@ func (s *serverFlags) printFirstTokens(w io.Writer, self enroll.Server, state *e
 	case isCurrent:
 		fmt.Fprint(w, "Commands on this machine are logged in already.\n\n")
 	}
-	return nil
 }
 
 // commandAt returns the command that uses a token of that kind with the server at addr.
