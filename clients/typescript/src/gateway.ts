@@ -326,7 +326,7 @@ export class Gateway {
     if (/CERT|_SSL_|_VERIFY_|^EPROTO$/.test(code) && (!this.#route.saved?.ca || syscall === "connect")) {
       const hint = this.#route.saved?.ca
         ? `only the saved authority is trusted; if the cluster has a new one, ${this.#route.saved.remedy}`
-        : "check that the gateway has TLS, and that the token is from its cluster; $NODE_EXTRA_CA_CERTS names an authority to trust";
+        : "check that the gateway has TLS, and that the token is whole and from its cluster; $NODE_EXTRA_CA_CERTS names an authority to trust";
       return new TandemError({ code: "tls", detail, hint, begun: false }, { cause });
     }
     if (syscall === "connect" || /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT)$/.test(code)) {

@@ -237,7 +237,7 @@ describe("with a saved authority", { skip: !authority && "needs openssl" }, () =
     const stranger = new Client({ url: await serve({ cert: other.cert, key: other.key }), token });
     await assert.rejects(stranger.call("a/b"), { code: "tls", begun: false });
     token = tokenFor(other.ca);
-    await assert.rejects(client.call("a/b"), { code: "tls", begun: false, hint: /token is from its cluster/ });
+    await assert.rejects(client.call("a/b"), { code: "tls", begun: false, hint: /token is whole and from its cluster/ });
   });
 
   test("only that is trusted, and only by the clients of that cluster", async (t) => {

@@ -65,6 +65,8 @@ func (p *parser) coerce(name string, n *yaml.Node, t reflect.Type, sep string) (
 				err = p.coerce(name+"."+key.Value, value, t.Elem(), "")
 			case value.Kind != yaml.ScalarNode:
 				err = p.valueError(name+"."+key.Value, value, &formatError{"it is not a single value", "give one value"})
+			case isTakenForComment(key, value):
+				err = p.valueError(name+"."+key.Value, value, &formatError{"YAML drops a word that begins with #", `put the value in quotes, or write ""`})
 			default:
 				*value = *asWord(value)
 			}

@@ -76,7 +76,7 @@ func decode(path string, data []byte, keys []Key, sections map[string]any) (*Fil
 	if f.empty = root == nil; f.empty {
 		return f, nil
 	}
-	if err := p.keepTyped(root, linesOf(text)); err != nil {
+	if err := p.keepTyped(root, linesOf(text), aliased(root, map[*yaml.Node]bool{})); err != nil {
 		return nil, err
 	}
 	return f, p.mapping(root, "")

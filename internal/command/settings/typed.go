@@ -23,13 +23,23 @@ func linesOf(text string) (lines [][]rune) {
 	return lines
 }
 
-// keepTyped refuses the words in and below n that YAML has taken for its own marks. lines are those of the file.
-func (p *parser) keepTyped(n *yaml.Node, lines [][]rune) error {
-	if mark := lostMark(n, lines); mark != "" {
+// aliased returns the nodes for which n has an alias.
+func aliased(n *yaml.Node, found map[*yaml.Node]bool) map[*yaml.Node]bool {
+	found[n.Alias] = true
+	for _, child := range n.Content {
+		aliased(child, found)
+	}
+	return found
+}
+
+// keepTyped refuses the words in and below n that YAML has taken for its own marks. lines are those of the file, and
+// hasAlias is from [aliased].
+func (p *parser) keepTyped(n *yaml.Node, lines [][]rune, hasAlias map[*yaml.Node]bool) error {
+	if mark := lostMark(n, lines, hasAlias[n]); mark != "" {
 		return cli.Errorf(cli.Usage, "put the value in quotes", "%s: YAML drops a word that begins with %s", p.at(n.Line), mark)
 	}
 	for i, child := range n.Content {
-		if err := p.keepTyped(child, lines); err != nil {
+		if err := p.keepTyped(child, lines, hasAlias); err != nil {
 			return err
 		}
 		// Each use of a value needs its own node, because coerce rewrites it for one type, such as 90s to 1m30s.
@@ -43,18 +53,19 @@ func (p *parser) keepTyped(n *yaml.Node, lines [][]rune) error {
 	return nil
 }
 
-// lostMark returns the first character of n if that has made a tag of a word, or an anchor of the whole value.
-func lostMark(n *yaml.Node, lines [][]rune) string {
+// lostMark returns the first character of n if that has made a tag of a word, or an anchor that nothing needs.
+func lostMark(n *yaml.Node, lines [][]rune, hasAlias bool) string {
 	var first rune
 	if n.Line <= len(lines) && n.Column <= len(lines[n.Line-1]) {
 		first = lines[n.Line-1][n.Column-1]
 	}
 	hasStandardTag := n.Style&yaml.TaggedStyle != 0 && strings.HasPrefix(n.Tag, "!!")
 	beginsWithKey := n.Kind == yaml.MappingNode && n.Style == 0
+	isUnusedWord := n.Kind == yaml.ScalarNode && !hasAlias
 	switch {
 	case first == '!' && !hasStandardTag && !beginsWithKey: // A lone ! leaves no trace in its node.
 		return "!"
-	case n.Anchor != "" && isMissing(n):
+	case n.Anchor != "" && (isMissing(n) || isUnusedWord):
 		return "&"
 	}
 	return ""
@@ -62,6 +73,14 @@ func lostMark(n *yaml.Node, lines [][]rune) string {
 
 // isMissing reports whether nothing is written where n is.
 func isMissing(n *yaml.Node) bool { return n.Tag == "!!null" && n.Value == "" }
+
+// commentWord matches a comment without a space after its mark, as in "COLOR: #fff".
+var commentWord = lazy.Regexp(`^#\S`)
+
+// isTakenForComment reports whether YAML has read the value of key as a comment.
+func isTakenForComment(key, value *yaml.Node) bool {
+	return isMissing(value) && commentWord().MatchString(key.LineComment+value.LineComment)
+}
 
 // asWord returns n, or its text if that is a word like null or ~, which package yaml would leave out.
 func asWord(n *yaml.Node) *yaml.Node {

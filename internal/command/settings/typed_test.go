@@ -43,6 +43,7 @@ func TestRead_dropsAndChangesNothing(t *testing.T) {
 	for text, want := range map[string]part{
 		"wait: &w 90s\n    env: {T: *w}":                {Wait: 90 * time.Second, Env: map[string]string{"T": "90s"}},
 		"env: {N: &n 1e1}\n    workers: *n":             {Workers: 10, Env: map[string]string{"N": "1e1"}},
+		"workers: #4\n    env:\n      A: # none":        {Env: map[string]string{"A": ""}},
 		"names: |\n      a,\n      b\n      c":          {Names: []string{"a", "b", "c"}},
 		`command: [é, "!", '! a', "", !!str 1, "&a"]`:   {Command: []string{"é", "!", "! a", "", "1", "&a"}},
 		"command: null\n    workers: ~\n    env: {A: }": {Env: map[string]string{"A": ""}},
@@ -62,6 +63,10 @@ func TestRead_refusesWhatYAMLWouldDrop(t *testing.T) {
 		pool + "env: {PASSWORD: !abc }":                 ":3: YAML drops a word that begins with !",
 		pool + "env:\n      PASSWORD: &abc":             ":4: YAML drops a word that begins with &",
 		pool + "command:\n    - x\n    - #fff\n    - y": ":5: pools.a.command: item 2 has no value",
+		pool + "command: [echo, &x b]":                  ":3: YAML drops a word that begins with &",
+		pool + "env:\n      PASSWORD: &abc def":         ":4: YAML drops a word that begins with &",
+		pool + "env:\n      COLOR: #fff\n      B: b":    ":4: pools.a.env.COLOR: YAML drops a word that begins with #",
+		pool + "env:\n      COLOR: #fff":                ":4: pools.a.env.COLOR: YAML drops a word that begins with #",
 		pool + "env: [A=1, A=2]":                        `"A" already defined`,
 		pool + "env: {A: 1, A: 2}":                      `"A" already defined`,
 		"\ufeffcluster: ! a":                            ":1: YAML drops a word that begins with !",

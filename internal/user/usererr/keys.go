@@ -42,7 +42,7 @@ func AboutKeys(err error) *Error {
 // aboutCertificate returns the hint for err, a failure to verify a server's certificate.
 func aboutCertificate(err error) string {
 	if errors.Is(err, ErrNotPinned) {
-		return "the token was not sent; check the address, and that the token is from this cluster; the system must trust a proxy in front of it, and on Linux $SSL_CERT_FILE can name its authority"
+		return "the token was not sent; check the address, and that the token is whole and from this cluster; the system must trust a proxy in front of it, and on Linux $SSL_CERT_FILE can name its authority"
 	}
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 		return "renew the certificate of the server, or that of its authority; if the dates are right, check the clock of this machine"

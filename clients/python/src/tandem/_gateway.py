@@ -241,7 +241,7 @@ class Gateway:
             hint = f"only the saved authority is trusted; if the cluster has a new one, {self.saved.remedy}"
         elif self.route.takes_pins and pin_of_header(self.token.header()):
             hint = (
-                "the token was not sent; check the address, and that the token is from this cluster; "
+                "the token was not sent; check the address, and that the token is whole and from this cluster; "
                 "for a proxy in front of it, pass the file of the proxy's authority as verify="
             )
         if proxy and proxy.scheme == "https":
