@@ -1,6 +1,7 @@
 """A value is encoded once in plain JSON, whoever encodes it."""
 
 import json
+from datetime import datetime, timedelta, timezone
 from typing import Annotated, Any, Literal, Optional, Union
 
 import pydantic
@@ -122,3 +123,9 @@ def test_text_in_a_json_is_not_decoded_twice() -> None:
     with pytest.raises(BadValue, match=r"x.items\[1\] is text in a Json"):
         convert(value, "x")
     assert codec.read_plain(convert(value.model_dump(round_trip=True), "x")) == value
+
+
+@pytest.mark.parametrize("annotation", [Any, list[datetime]])
+def test_a_time_whose_offset_has_seconds_keeps_its_instant(annotation: Any) -> None:
+    born = datetime(1970, 1, 1, tzinfo=timezone(-timedelta(minutes=44, seconds=30)))
+    assert Codec("x", annotation).write_plain([born]) == ["1970-01-01T00:44:30Z"]

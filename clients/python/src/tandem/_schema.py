@@ -9,7 +9,7 @@ import json
 import math
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import PurePath, PurePosixPath, PureWindowsPath
 from typing import Any
@@ -170,7 +170,7 @@ def _writes_text(schema: Any) -> bool:
 
 def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool) -> bool:
     """Reports whether built-in values have NaN, an infinity, or else what pydantic cannot write as JSON."""
-    if isinstance(value, dict) and _may_repeat_key(value):
+    if _has_odd_offset(value) or (isinstance(value, dict) and _may_repeat_key(value)):
         return True
     if isinstance(value, (dict, *COLLECTIONS)):
         items = value.values() if isinstance(value, dict) else value
@@ -178,6 +178,13 @@ def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool
     if is_explicit and (_libraries.name_of(value) or type(value) in (PurePosixPath, PureWindowsPath)):
         return True
     return type(value) in declared or is_scalar(value) or (isinstance(value, float) and not math.isfinite(value))
+
+
+def _has_odd_offset(value: Any) -> bool:
+    """Reports whether value is a time whose offset has seconds, as zones once had. RFC 3339 has only minutes."""
+    if not isinstance(value, datetime) or value.tzinfo is None:
+        return False
+    return bool((value.utcoffset() or timedelta()) % timedelta(minutes=1))
 
 
 def _may_repeat_key(value: dict[Any, Any]) -> bool:
@@ -193,6 +200,8 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
         return flatten(own.codec().write_plain(own.write(value)), declared)
     if isinstance(value, SECRETS):
         raise Refused("is a secret, which only the app's own callers get: give it a serializer for others")
+    if _has_odd_offset(value):
+        value = value.astimezone(timezone.utc)
     if is_array(value) or is_scalar(value):
         value = value.tolist()
     elif name := _libraries.name_of(value):
