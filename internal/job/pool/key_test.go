@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	jobs "github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
@@ -159,6 +160,20 @@ func TestKeyed_ownersHaveTheirOwnKeys(t *testing.T) {
 	}
 	if _, err := keyPID.Call(as("eve"), p, nil); !jobs.IsNotAllowed(err) || k.Stats().Started != 2 {
 		t.Errorf("eve got %v, and %d workers have started; want a refusal and 2", err, k.Stats().Started)
+	}
+}
+
+func TestKeyed_theKeysOfAnOwnerNeedAProvedName(t *testing.T) {
+	t.Parallel()
+	refuse := func(context.Context) error { return &queue.RefusedError{Refusal: queue.ForeignName} }
+	for _, isShared := range []bool{false, true} {
+		s := openKeys(t)
+		n := s.Node("a")
+		s.host(n, Config{SharedKeys: isShared, CheckCaller: refuse}.as("worker"))
+		_, err := keyPID.Call(n.As(s.ctx, "alice", identity.New()), n.Entity("s", "k"), nil)
+		if (err == nil) != isShared || jobs.IsNotAllowed(err) == isShared {
+			t.Errorf("with shared keys %t, a caller without proof got %v", isShared, err)
+		}
 	}
 }
 

@@ -64,7 +64,9 @@ func (p *Pool) Admit(ctx context.Context) error {
 // admitJob is [Pool.Admit] for a job. Where the caller's name gives access, that name must also be the caller's to use.
 func (p *Pool) admitJob(ctx context.Context) error {
 	s := p.config()
-	if err := p.Admit(ctx); err != nil || s.CheckCaller == nil || len(s.Allow) == 0 {
+	hasOwnKeys := s.PerKey && !s.SharedKeys
+	givesAccess := len(s.Allow) > 0 || hasOwnKeys
+	if err := p.Admit(ctx); err != nil || s.CheckCaller == nil || !givesAccess {
 		return err
 	}
 	err := s.CheckCaller(ctx)
