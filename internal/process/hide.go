@@ -22,7 +22,8 @@ type Secrets struct {
 func (s *Secrets) Add(paths ...string) { s.addTo(&s.paths, paths) }
 
 // AddPlaces adds directories into which secrets may come while a program runs. They are hidden only together with a
-// secret, and only by a namespace. A missing one is then created, because only what exists can be covered.
+// secret, and by Landlock only if that closes no further directory. For a namespace, a missing one is created, because
+// only what exists can be covered.
 func (s *Secrets) AddPlaces(dirs ...string) { s.addTo(&s.places, dirs) }
 
 func (s *Secrets) addTo(list *[]string, paths []string) {
@@ -73,14 +74,18 @@ type StandIn struct {
 	Otherwise string
 }
 
+// A viewKey tells apart what programs see. It differs if an earlier program misses a secret or a mount, is shown outdated
+// copies, or cannot open new files beside the way to a secret.
+type viewKey string
+
 // An Outlook says what a [Hiding] does for programs that start now.
 type Outlook struct {
 	// Exposed are the secrets that cannot be hidden, and Why says why. Programs of another user may still lack the permission.
 	Exposed []string
 	Why     error
 	// Closed are the directories that programs could change if Landlock did not hide a secret below them. Programs can
-	// neither create nor remove entries there.
-	Closed []string
+	// neither create nor remove files there. Closing has what is hidden below them.
+	Closed, Closing []string
 	// LacksStandIn says that programs get [StandIn].Otherwise.
 	LacksStandIn bool
 }

@@ -133,17 +133,29 @@ func (h *Hiding) view(u *User) (*view, error) {
 		return v, err
 	}
 	v.method, v.why = h.method(u)
-	lent := h.Lent
 	if v.hasNamespace() {
 		if h.Secrets.lacksPlaces() {
 			found, err = h.Secrets.find(true)
 		}
-	} else {
-		found = slices.DeleteFunc(found, func(s secret) bool { return s.isPlace })
-		if v.lacksStandIn = h.StandIn != nil && h.StandIn.Otherwise != ""; v.lacksStandIn {
-			lent = append(slices.Clip(lent), realPath(h.StandIn.Otherwise))
-		}
+		v.choose(found)
+		return v, err
 	}
+	v.lacksStandIn = h.StandIn != nil && h.StandIn.Otherwise != ""
+	v.choose(slices.DeleteFunc(slices.Clone(found), func(s secret) bool { return s.isPlace }))
+	if v.method == shim.Landlock {
+		v.choose(slices.DeleteFunc(found, func(s secret) bool { return s.isPlace && !v.mayHideForFree(s.path) }))
+	}
+	return v, nil
+}
+
+// choose makes v hide those of found that programs may not use. found is sorted by path.
+func (v *view) choose(found []secret) {
+	h := v.hiding
+	lent := h.Lent
+	if v.lacksStandIn {
+		lent = append(slices.Clip(lent), realPath(h.StandIn.Otherwise))
+	}
+	v.secrets = nil
 	for _, s := range found {
 		isNeeded := slices.ContainsFunc(h.Needed, func(path string) bool { return s.isDir && holds(s.path, path) })
 		isLent := slices.ContainsFunc(lent, func(path string) bool { return holds(s.path, path) || holds(path, s.path) })
@@ -152,7 +164,6 @@ func (h *Hiding) view(u *User) (*view, error) {
 			v.secrets = append(v.secrets, s)
 		}
 	}
-	return v, err
 }
 
 func (v *view) hasNamespace() bool {
@@ -208,6 +219,11 @@ func (h *Hiding) Outlook(u *User) (o Outlook) {
 		}
 	case shim.Landlock:
 		o.Closed = slices.DeleteFunc(v.closedDirs(), func(dir string) bool { return unix.Access(dir, unix.W_OK) != nil })
+		for _, s := range v.secrets {
+			if slices.ContainsFunc(o.Closed, func(dir string) bool { return holds(dir, s.path) }) {
+				o.Closing = append(o.Closing, s.path)
+			}
+		}
 	case shim.MountNamespace, shim.UserNamespace: // These hide all, and close nothing.
 	}
 	return o
@@ -256,23 +272,15 @@ func notHidden(errno uint32) error {
 	return fmt.Errorf("%w: %w", errNotHidden, cmp.Or(syscall.Errno(errno), syscall.EIO))
 }
 
-// A viewKey tells views apart.
-type viewKey struct {
-	// hidden differs if an earlier view misses a secret or a mount.
-	hidden string
-	// shown differs if it shows outdated stand-ins, or misses new files beside the way to a secret.
-	shown string
-}
-
 // key returns the key of v.
 func (v *view) key() viewKey {
 	if v == nil {
-		return viewKey{}
+		return ""
 	}
-	var hidden, shown []byte
+	var key []byte
 	changing := slices.Clone(v.hiding.Shown)
 	if v.hasNamespace() {
-		hidden = fmt.Append(hidden, mountsVersion())
+		key = fmt.Append(key, mountsVersion())
 		if in := v.hiding.StandIn; in != nil {
 			changing = append(changing, in.Dir)
 		}
@@ -280,15 +288,15 @@ func (v *view) key() viewKey {
 		changing = append(changing, v.closedDirs()...)
 	}
 	for _, s := range v.secrets {
-		hidden = append(append(hidden, 0), s.path...)
+		key = append(append(key, 0), s.path...)
 		if v.hasNamespace() { // A cover goes with the file that is replaced.
-			hidden = fmt.Append(hidden, s.id)
+			key = fmt.Append(key, s.id)
 		}
 	}
 	for _, path := range changing {
 		var info unix.Stat_t
 		_ = unix.Stat(path, &info) // A missing file has the time 0.
-		shown = fmt.Append(shown, info.Ino, info.Ctim)
+		key = fmt.Append(key, info.Ino, info.Ctim)
 	}
-	return viewKey{string(hidden), string(shown)}
+	return viewKey(key)
 }

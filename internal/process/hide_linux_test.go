@@ -92,16 +92,16 @@ func hider() (err error) {
 	write := func(file, text string) error {
 		return errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file+".new", []byte(text), 0o600), os.Rename(file+".new", file))
 	}
-	for _, file := range []string{"up/state/key", "token", "app/keys/node"} {
+	for _, file := range []string{"up/state/key", "token", "app/keys/node", "up/place/key"} {
 		err = errors.Join(err, write(file, "secret"))
 	}
-	for _, file := range []string{"up/state/ca", "up/plain", "work/plain", "app/code", "lent/key"} {
+	for _, file := range []string{"up/state/ca", "up/plain", "work/plain", "app/code", "lent/key", "spare/place/plain"} {
 		err = errors.Join(err, write(file, "plain"))
 	}
 	secrets := new(Secrets)
 	defer secrets.Close()
 	secrets.Add("up/state", "token", "missing", ".", "app", "app/keys", "lent", "logins/file", "")
-	secrets.AddPlaces("logins")
+	secrets.AddPlaces("logins", "up/place", "spare/place")
 	standIn := &StandIn{Dir: "logins", Files: func() map[string][]byte { return map[string][]byte{"copy": []byte("plain")} }}
 	// With Inherit, this process is not dumpable, and so cannot give a user namespace its ids.
 	r := &Restrictions{Inherit: []string{"*"}, Hiding: &Hiding{Secrets: secrets, Needed: []string{"app/code"}, Lent: []string{"lent"}, Shown: []string{"up/state/ca"}, StandIn: standIn}}
@@ -127,12 +127,16 @@ func hider() (err error) {
 	}
 	const isHidden = `
 		umount */state token 2>/dev/null || true
-		for file in */state/key token app/keys/node logins/file /proc/$HOST/cwd/token /proc/$HOST/environ; do
+		for file in */state/key up/place/key token app/keys/node logins/file /proc/$HOST/cwd/token /proc/$HOST/environ; do
 			test -z "$(cat $file 2>/dev/null)" || { echo reads $file; exit 1; }
 		done
 		for dir in */state app/keys; do
 			rm -f $dir/node 2>/dev/null || true
-			if (echo >$dir/new) 2>/dev/null; then echo changes $dir; exit 1; fi
+			if (echo >$dir/new || ln -s /dev/null $dir/new || mv work/plain $dir/new) 2>/dev/null; then echo changes $dir; exit 1; fi
+		done
+		(echo mine >app/keys/node || ln app/keys/node work/link || mv app/keys app/other) 2>/dev/null && { echo takes a key; exit 1; }
+		for set in $(sed -nE 's/^Cap(Inh|Prm|Amb):.//p' /proc/$$/status /proc/$PPID/status); do
+			test $((0x$set & UNCOVERING)) = 0 || { echo has the capabilities $set; exit 1; }
 		done
 	`
 	const works = `
@@ -144,6 +148,8 @@ func hider() (err error) {
 	`
 	err = errors.Join(
 		run(isHidden+works),
+		run("mkdir -p ~/.tool/cache"), run("echo >~/.tool/cache/file; cat ~/.tool/cache/file"),
+		checkOutdated(g, r, func() error { return write("up/state/ca", "plain") }),
 		write("up/state/key", "another secret"), write("token", "another secret"), write("logins/file", "secret"), write("later", "plain"),
 		run(isHidden+"cat later"),
 		os.Rename("up", "moved"), // As a program can, unless Landlock hides the secret.
@@ -152,7 +158,9 @@ func hider() (err error) {
 	if _, gone := os.Stat("app/keys/node"); gone != nil {
 		return gone
 	}
-	if method != shim.Landlock {
+	if method == shim.Landlock {
+		err = errors.Join(err, run("echo >work/new; cat spare/place/plain"), checkOutdated(g, r, func() error { return write("newer", "plain") }))
+	} else {
 		err = errors.Join(err, run("cat logins/copy; echo >~/new; rm ~/new"))
 	}
 	if mounts != "" {
@@ -161,10 +169,30 @@ func hider() (err error) {
 	return err
 }
 
+// uncovering has the capabilities with which a program would get past each way of hiding.
+const uncovering uint64 = 1<<unix.CAP_SYS_ADMIN | 1<<unix.CAP_SYS_PTRACE | 1<<unix.CAP_PERFMON | 1<<unix.CAP_DAC_READ_SEARCH | 1<<unix.CAP_SYS_RAWIO
+
+// checkOutdated returns an error unless change outdates a parent.
+func checkOutdated(g *Group, r *Restrictions, change func() error) error {
+	answers, err := os.Open(os.DevNull)
+	if err != nil {
+		return err
+	}
+	p, err := g.StartParent(context.Background(), Command{Path: "true", Restrictions: r}, answers)
+	if err != nil {
+		return err
+	}
+	<-p.Done()
+	if err := change(); err != nil || p.IsOutdated() {
+		return err
+	}
+	return errors.New("a parent that misses a new file is not outdated")
+}
+
 // runScript runs a script with a lasting shim or with one of its own, and returns an error unless it succeeds.
 func runScript(g *Group, r *Restrictions, script string, isLasting bool) error {
 	c := Command{Path: "sh", Args: []string{"-ec", script}, Restrictions: r}
-	c.Env = []string{fmt.Sprint("HOST=", os.Getpid()), fmt.Sprintf("IDS=%d:%d", os.Getuid(), os.Getgid())}
+	c.Env = []string{fmt.Sprint("HOST=", os.Getpid()), fmt.Sprintf("IDS=%d:%d", os.Getuid(), os.Getgid()), fmt.Sprint("UNCOVERING=", uncovering)}
 	stdio, err := NewStdio(&c, true)
 	if err != nil {
 		return err

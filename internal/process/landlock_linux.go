@@ -12,16 +12,19 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
+	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
 // Landlock can only allow, and a rule for a directory applies to all below it. So the directories above a secret are
 // closed: they get no rule, and each of their other entries gets one.
 
-// Rights of Landlock. Listing a directory stays allowed everywhere.
+// Rights of Landlock. Listing and creating directories stay allowed everywhere, because neither shows or replaces a secret.
+// A closed directory can get no other right that programs have use for: with it, they could read a secret, overwrite it
+// with a key of their own, or put another file or link in its place.
 const (
 	fileRights = unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_WRITE_FILE | unix.LANDLOCK_ACCESS_FS_TRUNCATE
 	allRights  = fileRights | unix.LANDLOCK_ACCESS_FS_REFER | unix.LANDLOCK_ACCESS_FS_REMOVE_DIR | unix.LANDLOCK_ACCESS_FS_REMOVE_FILE |
-		unix.LANDLOCK_ACCESS_FS_MAKE_DIR | unix.LANDLOCK_ACCESS_FS_MAKE_REG | unix.LANDLOCK_ACCESS_FS_MAKE_SYM |
+		unix.LANDLOCK_ACCESS_FS_MAKE_REG | unix.LANDLOCK_ACCESS_FS_MAKE_SYM |
 		unix.LANDLOCK_ACCESS_FS_MAKE_FIFO | unix.LANDLOCK_ACCESS_FS_MAKE_SOCK | unix.LANDLOCK_ACCESS_FS_MAKE_CHAR | unix.LANDLOCK_ACCESS_FS_MAKE_BLOCK
 )
 
@@ -48,6 +51,21 @@ func (v *view) closedDirs() (dirs []string) {
 	}
 	slices.Sort(dirs)
 	return slices.Compact(dirs)
+}
+
+// mayHideForFree reports whether a place can be hidden besides the secrets of v without closing another directory. That
+// of the stand-in cannot, because programs need its other files.
+func (v *view) mayHideForFree(place string) bool {
+	if in := v.hiding.StandIn; in != nil && realPath(in.Dir) == place {
+		return false
+	}
+	return slices.Contains(v.closedDirs(), filepath.Dir(place))
+}
+
+// UsesLandlock reports whether only Landlock can hide secrets from the programs of this process's user.
+func UsesLandlock() bool {
+	m, _ := new(Hiding).method(nil) // The error says that nothing can.
+	return m == shim.Landlock
 }
 
 // ruleset returns a ruleset that allows all but the secrets of v. program is the shim.
@@ -117,8 +135,8 @@ func (r rules) allow(path string, flags int, rights uint64) {
 	_, _, _ = unix.Syscall6(unix.SYS_LANDLOCK_ADD_RULE, r.fd, unix.LANDLOCK_RULE_PATH_BENEATH, uintptr(unsafe.Pointer(&rule)), 0, 0, 0)
 }
 
-// makeRoom creates the directories that programs expect, and could not create in closed ones. If the temporary directory is
-// closed, this process and its programs get one in it.
+// makeRoom creates the directories that programs expect. In a closed one, a program cannot use those that it creates itself.
+// If the temporary directory is closed, this process and its programs get one in it.
 func (v *view) makeRoom() error {
 	closed := v.closedDirs()
 	if home, err := os.UserHomeDir(); err == nil && slices.Contains(closed, realPath(home)) {

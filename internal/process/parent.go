@@ -27,7 +27,7 @@ type Parent struct {
 	requests *os.File      // Our end of its descriptor 3.
 	env      []string      // Its whole environment.
 	rights   *Restrictions // Its own; may be nil.
-	hidden   string        // What was hidden from it at its start, see viewKey.
+	view     viewKey       // What it has seen since its start.
 	turn     chan struct{} // Full while a request has no answer.
 
 	forksMu sync.Mutex // Guards forks.

@@ -33,7 +33,7 @@ func (c *Config) NoteSecrets() {
 // admit returns the pools that the node runs, and logs what their jobs can read. It fails if the operator insists on hiding.
 func (n *Node) admit(pools poolset.Configs) (poolset.Configs, error) {
 	admitted := maps.Clone(pools)
-	var closed []string
+	var closed, closing []string
 	for _, name := range slices.Sorted(maps.Keys(pools)) {
 		cfg := pools[name]
 		cfg.Secrets = n.cfg.Secrets
@@ -43,6 +43,7 @@ func (n *Node) admit(pools poolset.Configs) (poolset.Configs, error) {
 		}
 		o := cfg.Outlook()
 		closed = append(closed, o.Closed...)
+		closing = append(closing, o.Closing...)
 		if o.LacksStandIn && cfg.Secrets.ServesOthers() {
 			// Log: The pool names a saved login, and this machine has no namespace that could show the jobs only that one. Give
 			// the pool `TANDEM_GATEWAY` and `TANDEM_TOKEN` instead.
@@ -65,7 +66,7 @@ func (n *Node) admit(pools poolset.Configs) (poolset.Configs, error) {
 			n.warnOfKeys(name, exposure)
 		}
 	}
-	n.warnOfClosed(closed)
+	n.warnOfClosed(closed, closing)
 	return admitted, nil
 }
 
@@ -87,14 +88,14 @@ func (n *Node) warnOfKeys(name string, why error) {
 		slog.String("reason", "give the pool a user that cannot; "+seeKeysAndJobs))
 }
 
-// warnOfClosed names the directories that Landlock closes to jobs, if there are any.
-func (n *Node) warnOfClosed(dirs []string) {
+// warnOfClosed names the directories that Landlock closes to jobs, if there are any, and the hidden paths that close them.
+func (n *Node) warnOfClosed(dirs, hidden []string) {
 	if len(dirs) == 0 {
 		return
 	}
-	slices.Sort(dirs)
+	list := func(paths []string) string { return strings.Join(slices.Compact(slices.Sorted(slices.Values(paths))), ", ") }
 	// Log: The machine [hides its keys by Landlock](security.md#where-namespaces-are-forbidden), and these directories are above
 	// them. Jobs can use all that is already there.
 	n.log.Warn("jobs cannot create files directly in some directories",
-		slog.String("reason", strings.Join(slices.Compact(dirs), ", ")+" lead to keys or logins; if jobs need that, "+seeKeysAndJobs))
+		slog.String("reason", list(dirs)+" are above the hidden "+list(hidden)+"; if jobs need that, "+seeKeysAndJobs))
 }
