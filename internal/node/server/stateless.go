@@ -64,7 +64,7 @@ type stateless struct {
 
 // newStateless does not use the network. The caller must close the result.
 func newStateless(cfg *Config) (*stateless, error) {
-	root, err := ScratchRoot()
+	root, err := openFirst(scratchRoots(cfg.ClosesDirs))
 	if err != nil {
 		return nil, err
 	}
