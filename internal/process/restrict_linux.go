@@ -17,7 +17,8 @@ import (
 )
 
 func (r Restrictions) prepareSystem() error {
-	if r.Inherit != nil { // Programs of the same user could otherwise read the variables in /proc.
+	isSet := func(name string) bool { return os.Getenv(name) != "" }
+	if r.Inherit != nil || slices.ContainsFunc(r.Withhold, isSet) { // Programs of the same user could otherwise read the variables in /proc.
 		if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 			return os.NewSyscallError("prctl", err)
 		}

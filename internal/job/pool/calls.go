@@ -48,10 +48,10 @@ func (c *Config) callsOfOwner() []string {
 }
 
 // withheld returns the variables of the node that the pool's processes do not inherit. Those that select a saved login
-// are always withheld, so that jobs do not act as the node's operator. If jobs may call other actors (Calls), so are
-// the node's gateway and token: clients would prefer them to the job's own token.
+// or have a secret are withheld, so that jobs do not act as the node's operator. If jobs may call other actors (Calls), so
+// are the node's gateway and token, even if Inherit names them: clients would prefer them to the job's own token.
 func (c Config) withheld() []string {
-	logins := []string{envUse, grant.EnvNoLogin, grant.EnvNoUse}
+	logins := append(c.withheldSecrets(), envUse, grant.EnvNoLogin, grant.EnvNoUse)
 	if !c.givesTokens() {
 		return logins
 	}

@@ -101,7 +101,7 @@ type Config struct {
 	SharedKeys bool `yaml:"shared_keys"`
 
 	// Inherit lists the variables of the node that the program gets, by names or by patterns like `LC_*`. `[]` means
-	// none. Default: all.
+	// none. Those with Tandem's own secrets, such as `TANDEM_TOKEN`, match no pattern. Default: all others.
 	Inherit []string `yaml:"inherit" sep:","`
 	// User is who the program runs as: `NAME`, `NAME:GROUP`, numbers like `1000:1000`, or a range of ids like
 	// `60800-61099`. It needs Linux, and root or `CAP_SETUID`, `CAP_SETGID` and `CAP_KILL`. Default: the user of the

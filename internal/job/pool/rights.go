@@ -69,7 +69,7 @@ func (c Config) Prepare() (*process.Restrictions, error) {
 		name    string
 		prepare func() error
 	}{
-		{"inherit", process.Restrictions{Inherit: r.Inherit}.Prepare},
+		{"inherit", process.Restrictions{Inherit: r.Inherit, Withhold: c.withheldSecrets()}.Prepare},
 		{"user", process.Restrictions{User: user}.Prepare},
 		{"user", func() error { return c.checkAccess(user) }},
 		{"--hide-keys", process.Restrictions{User: user, Hiding: r.Hiding}.Prepare}, // It may move the temporary directory.

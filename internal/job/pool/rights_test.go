@@ -88,9 +88,10 @@ func TestCalls_withholdTheGatewayAndTokenOfTheNode(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // It has no saved clusters.
 	grants := grant.NewTable(func() (string, func(), error) { return "unused", func() {}, nil })
 	for want, cfg := range map[string]Config{
-		"n,n,n,n,": {},
-		",,,,":     {Calls: []string{"a"}},
-		"own,,,,":  {Calls: []string{"a"}, Inherit: []string{"*"}, Env: map[string]string{"TANDEM_GATEWAY": "own"}},
+		"n,n,,,":  {},
+		"n,n,n,,": {Inherit: []string{"*", "TANDEM_TOKEN"}},
+		",,,,":    {Calls: []string{"a"}},
+		"own,,,,": {Calls: []string{"a"}, Inherit: []string{"*", "TANDEM_TOKEN"}, Env: map[string]string{"TANDEM_GATEWAY": "own"}},
 	} {
 		t.Run(want, func(t *testing.T) {
 			cfg.Grants = grants
@@ -99,6 +100,20 @@ func TestCalls_withholdTheGatewayAndTokenOfTheNode(t *testing.T) {
 				t.Errorf("got %q, %v", got, err)
 			}
 		})
+	}
+}
+
+func TestJobs_inheritNoSecretOfTandem(t *testing.T) {
+	for _, name := range []string{"TANDEM_TOKEN", "TANDEM_JOIN_TOKEN", "TANDEM_SECRET", "TANDEM_DATABASE"} {
+		t.Setenv(name, "confidential")
+		t.Setenv(name+"_FILE", "confidential")
+	}
+	for url, want := range map[string]string{"nats://ann:confidential@a": "0,", "nats://a": "0,nats://a"} {
+		t.Setenv("TANDEM_CLUSTER", url)
+		got, err := open(t, Config{}.asShell()).sh(`echo $(env | grep -c 'TANDEM.*confidential'),$TANDEM_CLUSTER`)
+		if got != want || err != nil {
+			t.Errorf("with %s: got %q, %v", url, got, err)
+		}
 	}
 }
 

@@ -33,8 +33,8 @@ func TestHiding_leavesJobsWhatTheirPoolNames(t *testing.T) {
 	if !slices.Contains(h.Lent, filepath.Join(dir, "keys")) || !slices.Contains(h.Shown, filepath.Join(dir, "token")) {
 		t.Errorf("lent are %q, and shown %q", h.Lent, h.Shown)
 	}
-	calling := Config{Command: c.Command, Calls: []string{"a"}, Secrets: c.Secrets}
-	if !slices.Contains(h.Shown, "/of/the/node") || slices.Contains(calling.hiding().Shown, "/of/the/node") {
+	inheriting := Config{Command: c.Command, Inherit: []string{"TANDEM_TOKEN_FILE"}, Secrets: c.Secrets}
+	if slices.Contains(h.Shown, "/of/the/node") || !slices.Contains(inheriting.hiding().Shown, "/of/the/node") {
 		t.Error("the node's token file is not shown to exactly the jobs that inherit its variable")
 	}
 	seen := string(h.StandIn.Files()[logins.ClustersFile])

@@ -12,7 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
-// TokenFileVar names the file with a client's token. A node has it only to pass it on, so the jobs that inherit it may read the file.
+// TokenFileVar names the file with a client's token. The jobs of a pool that passes it on may read the file.
 const TokenFileVar = "TANDEM_TOKEN_FILE"
 
 // A Mode says what the operator of a node has asked for.
