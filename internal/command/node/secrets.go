@@ -11,7 +11,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/job/secrets"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/process"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
 
 // This file lists the secrets of a machine, which every node hides from its jobs.
@@ -50,7 +52,7 @@ func (l *Launcher) HideState(dir string, others ...string) {
 	}
 }
 
-// HidePlace hides a directory in which other processes keep their keys, now or later.
+// HidePlace hides a directory in which other processes keep their keys or work, now or later.
 func (l *Launcher) HidePlace(dir string) { l.hidden.AddPlaces(dir) }
 
 // MayCloseDirs reports whether the node may get pools whose jobs cannot create files in the directories above a secret.
@@ -82,6 +84,15 @@ func (l *Launcher) beginHiding() (err error) {
 			l.HidePlace(dir)
 			l.hideKeysIn(dir)
 		}
+	}
+	for _, root := range daemon.DefaultStateRoots() {
+		l.hidden.AddHistories(root.Path)
+		if !root.IsTemporary {
+			l.HidePlace(root.Path)
+		}
+	}
+	if root, err := runner.DefaultNotesRoot(); err == nil {
+		l.HidePlace(root)
 	}
 	l.hidden.Add(membership.SystemJoinDir, membership.SystemServerDir)
 	l.IsLocal = l.IsLocal || l.child || l.given != nil

@@ -116,7 +116,7 @@ func (s *server) run(cmd *cobra.Command, _ []string) error {
 	if err := s.findUserKey(accountHome()); err != nil {
 		return err
 	}
-	s.StateRoots = stateRoots()
+	s.StateRoots = daemon.DefaultStateRoots()
 	s.Meters = otelsetup.RegistrarMeters()
 	s.Ready = func(r daemon.Ready) error { return s.announce(cmd.OutOrStdout(), r) }
 	err = errors.Join(daemon.Explain(daemon.Registrar(ctx, s.Config), s.Config), s.readyFile.remove())

@@ -35,6 +35,7 @@ type Machine struct {
 
 	mu          sync.Mutex // Guards what follows.
 	authorities []string   // The files ca.crt among the keys.
+	histories   []string   // See AddHistories.
 	hasCallers  bool       // See ServeOthers.
 }
 
@@ -70,6 +71,26 @@ func (m *Machine) AddKeys(dir string) {
 	defer m.mu.Unlock()
 	if file := filepath.Join(dir, "ca.crt"); !slices.Contains(m.authorities, file) {
 		m.authorities = append(m.authorities, file)
+	}
+}
+
+// AddHistories notes a directory below which registrars may keep histories, for [Machine.AddWork].
+func (m *Machine) AddHistories(root string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.histories = append(m.histories, root)
+}
+
+// AddWork adds paths, which have the arguments and results of all owners, and the histories that exist by now. An empty
+// directory is not worth the price of Landlock.
+func (m *Machine) AddWork(paths ...string) {
+	m.Add(paths...)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, root := range m.histories {
+		if entries, _ := os.ReadDir(root); len(entries) > 0 { // After an error, jobs could not list it either.
+			m.Add(root)
+		}
 	}
 }
 

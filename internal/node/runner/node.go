@@ -36,6 +36,7 @@ type Node struct {
 	uplink Uplink
 
 	successor *succession.Successor // nil without a directory for notes
+	notesDir  string                // Empty if successor is nil.
 	runLogs   *runlog.Dir           // nil without RunLogDir
 	http      *httpServer
 	cluster   *cluster.Node
@@ -187,6 +188,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.pools.Hold = n.cfg.Hold
 	n.pools.Values = &n.values
 	n.pools.Secrets = n.cfg.Secrets
+	n.hideWork()
 	defer n.serveJobs()()
 	if err := n.declareOwn(); err != nil {
 		return errors.Join(err, n.cluster.Close())

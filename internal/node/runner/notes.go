@@ -48,6 +48,7 @@ func (n *Node) takeOverNotes(ctx context.Context) {
 		// timeout or lease.
 		n.log.Info("runs are not noted", slog.Any("error", err))
 	} else if cfg.Path != "" {
+		n.notesDir = cfg.Path
 		n.successor = succession.Begin(ctx, cfg, n.log)
 	}
 }
@@ -126,8 +127,18 @@ func (c *Config) describeCluster() string {
 // TempNotes returns a new directory for [Notes].TempDir. The caller removes it when its nodes have ended.
 func TempNotes() (string, error) { return defaultNotes(rand.Text()) }
 
-// defaultNotes returns the directory for the notes of the nodes with this key. It does not create a missing home.
+// defaultNotes returns the directory for the notes of the nodes with this key.
 func defaultNotes(key ...string) (string, error) {
+	root, err := DefaultNotesRoot()
+	if err != nil {
+		return "", err
+	}
+	return notes.DefaultPath(root, key...)
+}
+
+// DefaultNotesRoot returns the directory below which nodes without a state directory keep their notes. It fails if the
+// home is missing, so that nothing creates it.
+func DefaultNotesRoot() (string, error) {
 	base := os.Getenv("XDG_STATE_HOME")
 	if !filepath.IsAbs(base) {
 		home, _ := os.UserHomeDir() // Without one, the path is not absolute.
@@ -136,5 +147,5 @@ func defaultNotes(key ...string) (string, error) {
 		}
 		base = filepath.Join(home, ".local", "state")
 	}
-	return notes.DefaultPath(filepath.Join(base, "tandem", "nodes"), key...)
+	return filepath.Join(base, "tandem", "nodes"), nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -28,6 +29,20 @@ func (c *Config) NoteSecrets() {
 	if c.Keys != "" || !c.IsLocal {
 		c.Secrets.ServeOthers()
 	}
+}
+
+// hideWork keeps jobs from the files with the work of other owners. A registrar on this machine has its history by now,
+// because the node has joined. Without keys or credentials, jobs could just ask the cluster for all of it.
+func (n *Node) hideWork() {
+	c := &n.cfg
+	if c.Secrets == nil || c.Keys+c.Credentials == "" {
+		return
+	}
+	paths := []string{n.notesDir, c.RunLogDir}
+	if dir := c.Notes.ClusterDir; dir != "" { // That of tandem local also has the history, and jobs may need its other files.
+		paths = append(paths, dir, filepath.Join(dir, "history.db"))
+	}
+	c.Secrets.AddWork(paths...)
 }
 
 // admit returns the pools that the node runs, and logs what their jobs can read. It fails if the operator insists on hiding.
@@ -93,7 +108,9 @@ func (n *Node) warnOfClosed(dirs, hidden []string) {
 	if len(dirs) == 0 {
 		return
 	}
-	list := func(paths []string) string { return strings.Join(slices.Compact(slices.Sorted(slices.Values(paths))), ", ") }
+	list := func(paths []string) string {
+		return strings.Join(slices.Compact(slices.Sorted(slices.Values(paths))), ", ")
+	}
 	// Log: The machine [hides its keys by Landlock](security.md#where-namespaces-are-forbidden), and these directories are above
 	// them. Jobs can use all that is already there.
 	n.log.Warn("jobs cannot create files directly in some directories",

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/address"
@@ -25,6 +26,19 @@ const StateFile = defaultdir.StateFile
 type StateRoot struct {
 	Path        string
 	IsTemporary bool // It may not outlast a restart of the machine.
+}
+
+// DefaultStateRoots returns where a registrar without storage may keep its history, the best location first.
+func DefaultStateRoots() (roots []StateRoot) {
+	home, _ := os.UserHomeDir() // Without one, the path is not absolute.
+	for _, dir := range []string{os.Getenv("XDG_STATE_HOME"), filepath.Join(home, ".local", "state")} {
+		if filepath.IsAbs(dir) {
+			roots = append(roots, StateRoot{Path: filepath.Join(dir, "tandem", "registrars")})
+			break
+		}
+	}
+	name := "tandem-registrars-" + strconv.Itoa(os.Geteuid())
+	return append(roots, StateRoot{Path: filepath.Join(os.TempDir(), name), IsTemporary: true})
 }
 
 // openState locks the state directory, if one was given, and checks that it can be read. It is called before any port
