@@ -35,8 +35,8 @@ func needs(t *testing.T, what string, command ...string) {
 	}
 }
 
-func TestJobs_cannotReadTheSecretsOfAnyKindOfNode(t *testing.T) {
-	t.Parallel()
+// inEachWay runs check for each way of hiding. Its nodes start behind the words of before.
+func inEachWay(t *testing.T, check func(t *testing.T, before []string, hasNamespace bool)) {
 	for name, setup := range map[string]func(*testing.T) (before []string){
 		"root": func(t *testing.T) []string {
 			needs(t, "root with CAP_SYS_ADMIN", "unshare", "--mount", "true")
@@ -55,9 +55,54 @@ func TestJobs_cannotReadTheSecretsOfAnyKindOfNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			checkHiddenSecrets(t, setup(t), name != "container")
+			check(t, setup(t), name != "container")
 		})
 	}
+}
+
+func TestJobs_cannotReadTheSecretsOfAnyKindOfNode(t *testing.T) {
+	t.Parallel()
+	inEachWay(t, checkHiddenSecrets)
+}
+
+func TestJobs_cannotReadTheWorkOfOthersWithoutAServer(t *testing.T) {
+	t.Parallel()
+	inEachWay(t, func(t *testing.T, before []string, _ bool) {
+		a := newLoneTandem(t, "").withHome()
+		states := strings.TrimPrefix(a.env[0], "HOME=") + "/.local/state/tandem"
+		keys := filepath.Join(t.TempDir(), "keys")
+		logs, state := t.TempDir(), t.TempDir()
+		a.expect(0, ``, "keys", "new", keys)
+		a.env = append(a.env, "TANDEM_KEYS="+keys)
+		history := states + "/registrars/earlier/history.db"
+		succeed(t, os.MkdirAll(filepath.Dir(history), 0o700))
+		put(t, history, "work")
+		local := a.startAfter(before, "local", "--nodes=1", "--state-dir", state, "--pool=local=sh -c")
+		local.prints(1, `find the cluster by themselves`)
+		a.expectReadable("local", ``, "-r", state, history)
+
+		for pool, flag := range map[string]string{"home": "--run-log-dir=" + logs, "own": "--state-dir=" + logs + "-notes"} {
+			a.startAfter(before, "start", "--pool="+pool+"=sh -c", flag).prints(1, `"actor registered"`)
+			a.await(`works`, "exec", pool, "--", "echo works")
+			a.expect(0, ``, "wait", a.expect(0, ``, "exec", "-d", pool, "--", "echo output"))
+		}
+		a.expectReadable("home", ``, "-r", states+"/nodes", logs, history)
+		a.expectReadable("own", ``, "-r", logs+"-notes/runs")
+		for _, dir := range []string{states + "/nodes", logs, logs + "-notes/runs", state} {
+			succeed(t, exec.Command("grep", "-rq", ".", dir).Run()) // There is something to hide.
+		}
+
+		a.expect(0, `hint: this is a job, and a node hides its keys`, "exec", "home", "--", filepath.Join(a.dir, "td")+" exec own -- true 2>&1 || true")
+	})
+}
+
+func TestLocal_takesTheFlagForHiding(t *testing.T) {
+	t.Parallel()
+	a := newLoneTandem(t, "").withHome()
+	keys := filepath.Join(t.TempDir(), "keys")
+	a.expect(0, ``, "keys", "new", keys)
+	a.start("local", "--nodes=1", "--keys", keys, "--hide-keys=false", "--pool=open=sh -c").prints(1, `find the cluster by themselves`)
+	a.expectReadable("open", `node\n`, keys+"/node")
 }
 
 func checkHiddenSecrets(t *testing.T, before []string, hasNamespace bool) {

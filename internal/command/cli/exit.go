@@ -91,7 +91,7 @@ func oneLine(text string) string {
 func printError(w io.Writer, e *Error, asJSON bool) {
 	// An error may quote a token that was typed in the wrong place, and standard error may be a log.
 	message := keys.HideTokens(oneLine(e.Error()))
-	hint, link := keys.HideTokens(oneLine(Named(e.Hint))), linkOf(e.Err)
+	hint, link := keys.HideTokens(oneLine(Named(hintOf(e)))), linkOf(e.Err)
 	if !asJSON {
 		fmt.Fprintln(w, "error:", actorname.InText(message))
 		if hint != "" {

@@ -103,6 +103,9 @@ the new code has an error, the command prints it, and the old code stays.
 SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "tandem start --help".`,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := passHideFlag(cmd.Flags()); err != nil {
+				return err
+			}
 			if l.isSupervised {
 				return l.supervise(cmd)
 			}
@@ -127,6 +130,7 @@ SIGUSR1 and SIGUSR2 make all nodes reload their pools and tools, see "tandem sta
 	cmd.Flags().StringVar(&l.realm, "realm", identity.DefaultRealm, "name of the cluster on its NATS server")
 	cli.AddKeys(cmd.Flags(), &l.keys)
 	cli.AddOtherUsers(cmd.Flags())
+	cmd.Flags().Bool(hideFlag, true, usageHide)
 	cmd.Flags().BoolVar(&l.actions, "dashboard-actions", true, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this machine")
 	cmd.Flags().StringVar(&l.file, "config", usertext.Env("TANDEM_CONFIG"), "settings file whose pools, tools, limits and allowed origins apply to every node; also $TANDEM_CONFIG (default: none)")
 	cmd.Flags().StringVar(&l.state, "state-dir", "", "directory in which the history of runs and cancels lasts until the next start (default: none)")

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/spf13/pflag"
+
 	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/enroll"
@@ -116,4 +118,12 @@ func (l *Launcher) hideMode() (_ secrets.Mode, err error) {
 		return secrets.Insist, nil
 	}
 	return secrets.Off, nil
+}
+
+// passHideFlag turns the flag of tandem local into the variable, which all of its nodes read.
+func passHideFlag(flags *pflag.FlagSet) error {
+	if !flags.Changed(hideFlag) {
+		return nil
+	}
+	return os.Setenv(hideVar, flags.Lookup(hideFlag).Value.String())
 }

@@ -44,7 +44,7 @@ func ExplainGateway(err error) error {
 	hint := p.Hint
 	switch p.Code {
 	case "token":
-		hint = "give --token-file or $TANDEM_TOKEN_FILE a file with your token, or set $TANDEM_TOKEN"
+		hint = cli.HintNoToken("give --token-file or $TANDEM_TOKEN_FILE a file with your token, or set $TANDEM_TOKEN")
 	case "run-not-found":
 		hint = hintRuns
 	case string(job.CodeLinkLost):

@@ -112,7 +112,7 @@ func codeAndHint(e *httpapi.StatusError) (code cli.Code, what string) {
 	switch e.Status {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		if e.Type == "urn:tandem:token" || e.Type == "urn:tandem:scope" {
-			return cli.Permission, "give --keys or $TANDEM_KEYS the cluster's directory of keys, or --token-file a token for that"
+			return cli.Permission, cli.HintNoToken("give --keys or $TANDEM_KEYS the cluster's directory of keys, or --token-file a token for that")
 		}
 		if e.Type == "urn:tandem:other-user" {
 			return cli.Permission, "start a local cluster of your own, or have its user start it with --allow-other-users"
