@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/command/cli"
 )
 
 // spreadsheets returns a table as programs save it, with and without rows above it. | stands for the separator.
@@ -90,6 +92,22 @@ func TestReadList_refusesOnlyWhatIsAmbiguous(t *testing.T) {
 	} {
 		if got := outcome(program(tt.format, strings.Fields(tt.args)...), tt.list); !matches(got, tt.want) {
 			t.Errorf("%.100q with %+v and %q:\n%s\nwant\n%s", tt.list, tt.format, tt.args, got, tt.want)
+		}
+	}
+}
+
+func TestReadList_keepsTheEmptyFieldsOfALineWithTabs(t *testing.T) {
+	t.Parallel()
+	for list, want := range map[string][]string{
+		"\tb\tc\na\tb\t\n\t\tc\n d \n": {"\tb\tc", "a\tb\t", "\t\tc", "d"},
+		"\ta\nb\t\n":                   {"a", "b"},
+	} {
+		var jobs []string
+		for _, line := range want {
+			jobs = append(jobs, cli.Quote("--", line))
+		}
+		if got := outcome(program(Format{}, "{}"), list); got != strings.Join(jobs, "\n") {
+			t.Errorf("%q: got %q, want %q", list, got, jobs)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package batch
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -47,9 +48,13 @@ func (s *splitter) readLines(text string, nul bool) ([]Item, error) {
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, hintEncoding, "%w", err)
 	}
+	// If tabs separate fields, a tab at either end of a line stands beside an empty one, which the job counts.
+	hasFields := slices.ContainsFunc(items, func(item Item) bool { return strings.Contains(strings.TrimSpace(item.Text), "\t") })
 	for i, item := range items {
 		line := s.trim(item.Text)
-		if bare := strings.TrimSpace(line); s.unpads && bare != line && !isFile(line) {
+		isRow := hasFields && strings.Contains(line, "\t")
+		unpads := s.unpads && !isRow
+		if bare := strings.TrimSpace(line); unpads && bare != line && !isFile(line) {
 			line = bare
 		}
 		if !nul && isLegacy(line) {

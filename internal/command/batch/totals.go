@@ -30,6 +30,8 @@ type amount [2]float64
 
 var decimalMarks = [2]*strings.Replacer{strings.NewReplacer(",", ""), strings.NewReplacer(".", "", ",", ".")}
 
+var thousandsMarks = [2]string{",", "."}
+
 // parseAmount reads a number as a spreadsheet shows it, like $1,200.50, 1 200,5 or (3).
 func parseAmount(cell string) (a amount, ok bool) {
 	plain := strings.Map(func(r rune) rune {
@@ -48,7 +50,7 @@ func parseAmount(cell string) (a amount, ok bool) {
 	}
 	for i, marks := range decimalMarks {
 		n, err := strconv.ParseFloat(marks.Replace(plain), 64)
-		if err != nil {
+		if err != nil || !mayGroup(plain, thousandsMarks[i]) { // Or else 0.1 would equal 0.01.
 			n = math.NaN()
 		}
 		a[i], ok = n, ok || err == nil
@@ -61,9 +63,12 @@ func isNumber(cell string) bool {
 	return ok
 }
 
-// isNear reports whether a is sum, but for the rounding of its terms.
-func (a amount) isNear(sum amount) bool {
-	isNear := func(a, b float64) bool { return math.Abs(a-b) <= math.Abs(b)/1000+1e-9 }
+// rounding is the share by which a total may differ from the sum of its terms, which a spreadsheet shows rounded.
+const rounding = 0.001
+
+// isNear reports whether a differs from sum by at most that share of it.
+func (a amount) isNear(sum amount, share float64) bool {
+	isNear := func(a, b float64) bool { return math.Abs(a-b) <= math.Abs(b)*share+1e-9 }
 	return isNear(a[0], sum[0]) || isNear(a[1], sum[1])
 }
 
@@ -106,8 +111,9 @@ func (s *summary) add(cells []string) {
 // A footer is a row, compared with the rows above it.
 type footer struct {
 	addsUp     bool // Its numbers are the sums of their columns.
-	isPrecise  bool // Such a sum has too many digits to be right by chance.
 	hasTerms   bool // Such a sum is that of several numbers.
+	isPrecise  bool // A sum of several numbers has too many digits to be right by chance.
+	isOff      bool // A whole number is only near its sum.
 	hasText    bool // It has text beside its name, as a job has.
 	hasGap     bool // It lacks a cell that all rows above have.
 	lacksFirst bool // That is the first cell.
@@ -122,16 +128,29 @@ func (s *summary) asFooter(cells []string) (f footer) {
 			f.hasGap, f.lacksFirst = true, f.lacksFirst || i == 0
 		case !ok:
 			f.hasText = f.hasText || !isMissing(cell) && !isEmpty(cells[:i])
-		case column.terms > 0 && a.isNear(column.sum):
+		case column.terms == 1 && a.isNear(column.sum, 0): // Jobs often have a value in common.
 			sums++
+		case column.terms > 1 && a.isNear(column.sum, rounding):
+			sums++
+			f.hasTerms = true
 			f.isPrecise = f.isPrecise || significantDigits(cell) > 2
-			f.hasTerms = f.hasTerms || column.terms > 1
+			mayBeWhole := mayGroup(cell, ".,")
+			f.isOff = f.isOff || mayBeWhole && !a.isNear(column.sum, 0)
 		default:
 			numbers++
 		}
 	}
-	f.addsUp = f.isPrecise || sums >= max(1, numbers) // The others may be averages.
+	mayHaveAverages := f.hasTerms && sums >= numbers
+	f.addsUp = sums > 0 && numbers == 0
+	f.addsUp = f.addsUp || f.isPrecise || mayHaveAverages
 	return f
+}
+
+// mayGroup reports whether the last of these marks in a number, if it has any, may separate thousands.
+func mayGroup(number, marks string) bool {
+	mark := strings.LastIndexAny(number, marks)
+	after := number[mark+1:]
+	return mark < 0 || len(after)-len(strings.TrimLeft(after, "0123456789")) == 3
 }
 
 func significantDigits(number string) int {
@@ -163,6 +182,8 @@ func (t *table) withoutTotals(rows []Item) ([]Item, error) {
 	all := newSummary(len(t.first))
 	group := all // The rows below the last total.
 	jobs := rows[:0]
+	var doubt error // About a total of one row. It counts only if the table also has a total of several.
+	hasTotal := false
 	for i, row := range rows {
 		cells, isLast := t.cells(row), i == len(rows)-1
 		hasWord, isAll := namesTotal(cells)
@@ -175,14 +196,21 @@ func (t *table) withoutTotals(rows []Item) ([]Item, error) {
 		isBareSum := f.addsUp && !f.hasText
 		isUnnamedSum := isBareSum && f.hasTerms && f.hasGap
 		isLastTotal := isLast && isAll
-		isNoChance := f.isPrecise || f.hasGap
+		isNamedSum := hasWord && isBareSum
+		isNoChance := !f.isOff && (f.isPrecise || f.hasGap)
+		isSure := f.hasTerms && isNoChance
+		mayBeSubtotal := !f.hasTerms && !isLast
 		switch {
-		case hasWord && isBareSum && isNoChance:
+		case isNamedSum && (isSure || mayBeSubtotal):
+			hasTotal = hasTotal || isSure
+			if doubt == nil && !isSure {
+				doubt = errMayBeTotal(row)
+			}
 			t.leaveOut(row, "row of totals")
 			group = newSummary(len(t.first))
 			continue
-		case hasWord && isBareSum, isLastTotal && f.addsUp, isUnnamedSum && (f.lacksFirst || f.isPrecise):
-			return nil, errAmbiguous(row, hintAllRows, "this may be a row of totals, because it has the sum of the rows above")
+		case isNamedSum, isLastTotal && f.addsUp, isUnnamedSum && (f.lacksFirst || f.isPrecise):
+			return nil, errMayBeTotal(row)
 		case isLastTotal && f.hasGap && !f.hasText:
 			return nil, errAmbiguous(row, hintAllRows, "this may be a row of totals, because it is named so and lacks a cell that all others have")
 		}
@@ -192,5 +220,12 @@ func (t *table) withoutTotals(rows []Item) ([]Item, error) {
 		}
 		jobs = append(jobs, row)
 	}
+	if doubt != nil && !hasTotal {
+		return nil, doubt
+	}
 	return jobs, nil
+}
+
+func errMayBeTotal(row Item) error {
+	return errAmbiguous(row, hintAllRows, "this may be a row of totals, because it has the sum of the rows above")
 }
