@@ -138,6 +138,8 @@ func (s *scanner) value(v reflect.Value, p *plan, levels int) error {
 func (s *scanner) key(v reflect.Value, p *plan, levels int) error {
 	if p.pairs&byText != 0 && gojson.IsMiswrittenKey(v) {
 		s.needsCorrection = true
+		hasBareName := v.Kind() == reflect.String || v.CanInt() || v.CanUint()
+		s.needsCBOR = s.needsCBOR || !hasBareName && p.typ != timeType // encoding/json refuses such a key.
 	}
 	if s.isDepthOnly || p.writes&p.embedded&byText == 0 {
 		return s.value(v, p, levels)

@@ -283,7 +283,18 @@ type (
 	// An onlyWritten is read by its fields, so it must be written by them.
 	onlyWritten struct{ N int }
 	unwritable  int
+	// A structKey and an arrayKey are no keys for package json, because their methods need a pointer.
+	structKey struct{ n dozensKey }
+	arrayKey  [1]dozensKey
 )
+
+func (k *structKey) MarshalText() ([]byte, error) { return k.n.MarshalText() }
+
+func (k *structKey) UnmarshalText(text []byte) error { return k.n.UnmarshalText(text) }
+
+func (k *arrayKey) MarshalText() ([]byte, error) { return k[0].MarshalText() }
+
+func (k *arrayKey) UnmarshalText(text []byte) error { return k[0].UnmarshalText(text) }
 
 func (d *inDozens) MarshalJSON() ([]byte, error) { return json.Marshal(int(*d) / 12) }
 
@@ -334,6 +345,8 @@ func TestJSON_writesWithTheMethodThatReads(t *testing.T) {
 		All map[prefixed]inDozens `cbor:"all"`
 	}
 	wantJSON(t, "actor", named{map[prefixed]inDozens{"a": 24}}, `{"all":{"#a":2}}`)
+	wantJSON(t, "actor", map[structKey]string{{24}: "a", {36}: "b"}, `{"2":"a","3":"b"}`)
+	wantJSON(t, "actor", map[arrayKey]string{{24}: "a"}, `{"2":"a"}`)
 	for name, way := range jsonWays {
 		if text, err := way.write(struct{ U unwritable }{}); err == nil || !strings.Contains(err.Error(), "out of order") {
 			t.Errorf("%s: got %s, %v", name, text, err)
