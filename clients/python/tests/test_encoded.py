@@ -129,3 +129,9 @@ def test_text_in_a_json_is_not_decoded_twice() -> None:
 def test_a_time_whose_offset_has_seconds_keeps_its_instant(annotation: Any) -> None:
     born = datetime(1970, 1, 1, tzinfo=timezone(-timedelta(minutes=44, seconds=30)))
     assert Codec("x", annotation).write_plain([born]) == ["1970-01-01T00:44:30Z"]
+
+
+@pytest.mark.parametrize("annotation", [Any, dict[datetime, int]])
+def test_a_key_whose_offset_has_seconds_keeps_its_instant(annotation: Any) -> None:
+    born = datetime(1970, 1, 1, tzinfo=timezone(-timedelta(minutes=44, seconds=30)))
+    assert Codec("x", annotation).write_plain({born: 1}) == {"1970-01-01T00:44:30Z": 1}

@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, Optional, Union
 import pydantic
 import pytest
 
-from tandem import BadRequest, BadValue, RemoteError
+from tandem import BadRequest, BadValue, RemoteError, _schema
 from tandem._durations import durations_of
 from tandem._errors import from_problem
 from tandem._signature import Signature
@@ -68,6 +68,10 @@ class InSeconds(pydantic.BaseModel, ser_json_timedelta="float"):
         (dict[timedelta, int], {str(NANOS): 1}, {FIVE: 1}),
         (Strict, {"wait": NANOS, "ids": None}, Strict(wait=FIVE, ids=[])),
         (InSeconds, {"wait": NANOS}, InSeconds(wait=FIVE)),
+        (pydantic.Json[Plan], {"wait": NANOS, "ids": None}, Plan(FIVE, [])),
+        (pydantic.Json[dict[timedelta, timedelta]], {str(NANOS): "PT5S"}, {FIVE: FIVE}),
+        (pydantic.Json[list[pydantic.Base64Bytes]], ["YmlyZA=="], [b"bird"]),
+        (tuple[pydantic.Json[list[int]], bytes], [[1], "YmlyZA=="], ([1], b"bird")),
         (list[int], None, []),
         (set[int], None, set()),
         (tuple[int, ...], None, ()),
@@ -147,6 +151,25 @@ def test_an_integer_that_may_be_a_defined_duration_is_not_read_as_seconds(number
     assert read(Union[timedelta, int]) == read(Union[timedelta, float]) == read(Any) == number
     own = Annotated[timedelta, pydantic.BeforeValidator(lambda n: timedelta(microseconds=n // 1000))]
     assert read(own) == timedelta(microseconds=number // 1000)
+
+
+@pytest.mark.parametrize(
+    ("inner", "data", "text"),
+    [
+        (dict[str, timedelta], {"a": NANOS}, "may be seconds or nanoseconds"),
+        (dict[int, int], {"7": 1, "007": 2}, "x has two keys that are the same"),
+        (list[bytes], ["YmlyZA=="], r"x\[0\] is bytes in a Json.*Base64Bytes"),
+        (list[float], [2**53 + 1], "a float would round"),
+    ],
+)
+def test_the_value_of_a_json_is_checked_like_any_other(inner: Any, data: Any, text: str) -> None:
+    with pytest.raises(BadValue, match=text):
+        Codec("x", pydantic.Json[inner]).read_plain(data, is_from_go=True)
+
+
+def test_large_integers_cost_no_search_for_a_duration_that_the_schema_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(_schema, "_choices")
+    assert Codec("x", list[Optional[int]]).read_plain([NANOS], is_from_go=True) == [NANOS]
 
 
 def test_usual_seconds_of_go_stay_seconds() -> None:

@@ -60,6 +60,7 @@ class Classes:
         self.fields: dict[type, dict[str, str]] = {}  # For each record, the field that a key stands for.
         self.is_strict = self.has_long_numbers = self.has_times = self.sees_all_keys = self.has_sets = False
         self.has_json = False  # Whether it has pydantic's Json.
+        self.has_durations = False
         self.has_serializer = self.has_json_serializer = False  # Those of the user.
         self._typed_dicts: dict[type, dict[str, str]] = {}  # Like fields.
         self._seen: dict[int, Any] = {}
@@ -117,6 +118,7 @@ class Classes:
             self.has_json_serializer |= serializer.get("when_used", "").startswith("json")
         self.has_sets |= form in ("set", "frozenset")
         self.has_json |= form == "json"
+        self.has_durations |= form == "timedelta"
         self.has_times |= form in ("datetime", "timedelta")
         if form == "is-instance":
             self.wanted.add(node["cls"])

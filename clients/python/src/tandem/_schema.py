@@ -18,7 +18,7 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import SchemaSerializer, SchemaValidator, ValidationError, core_schema, to_jsonable_python
 
 from . import _frames, _libraries, _sets
-from ._classes import SECRETS, Declared, ignores_extra, is_users, keys_of, sees_input
+from ._classes import SECRETS, Classes, Declared, ignores_extra, is_users, keys_of, sees_input
 from ._compare import UNKNOWN
 from ._durations import Durations
 from ._errors import BadValue
@@ -170,7 +170,9 @@ def _writes_text(schema: Any) -> bool:
 
 def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool) -> bool:
     """Reports whether built-in values have NaN, an infinity, or else what pydantic cannot write as JSON."""
-    if _has_odd_offset(value) or (isinstance(value, dict) and _may_repeat_key(value)):
+    if _has_odd_offset(value):
+        return True
+    if isinstance(value, dict) and (_may_repeat_key(value) or any(map(_has_odd_offset, value))):
         return True
     if isinstance(value, (dict, *COLLECTIONS)):
         items = value.values() if isinstance(value, dict) else value
@@ -187,6 +189,10 @@ def _has_odd_offset(value: Any) -> bool:
     return bool((value.utcoffset() or timedelta()) % timedelta(minutes=1))
 
 
+def _with_even_offset(value: Any) -> Any:
+    return value.astimezone(timezone.utc) if _has_odd_offset(value) else value
+
+
 def _may_repeat_key(value: dict[Any, Any]) -> bool:
     """Reports whether two keys may be the same in JSON, as 1 and "1" are. pydantic would drop one."""
     if len(set(map(type, value))) < 2:
@@ -200,8 +206,7 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
         return flatten(own.codec().write_plain(own.write(value)), declared)
     if isinstance(value, SECRETS):
         raise Refused("is a secret, which only the app's own callers get: give it a serializer for others")
-    if _has_odd_offset(value):
-        value = value.astimezone(timezone.utc)
+    value = _with_even_offset(value)
     if is_array(value) or is_scalar(value):
         value = value.tolist()
     elif name := _libraries.name_of(value):
@@ -215,7 +220,8 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
         return _sets.ordered(items) if isinstance(value, SETS) else items
     if not isinstance(value, dict):
         return str(value) if isinstance(value, PurePath) else to_jsonable_python(value)
-    if len(keys := attempt("has a key that JSON lacks", to_jsonable_python, dict.fromkeys(value))) != len(value):
+    keys = attempt("has a key that JSON lacks", to_jsonable_python, dict.fromkeys(map(_with_even_offset, value)))
+    if len(keys) != len(value):
         raise Refused("has two keys that are the same in JSON: give all keys one type")
     return {key: at(key, flatten, item, declared) for key, item in zip(keys, value.values())}
 
@@ -238,7 +244,7 @@ def _of_library(name: str, value: Any) -> Any:
 class Reviver:
     """Puts bytes, arrays and declared objects into JSON where its schema has them. pydantic knows none of them.
 
-    With is_from_go, null for a collection or bytes is an empty one. has_json says that the schema has pydantic's Json.
+    With is_from_go, null for a collection or bytes is an empty one. classes are those of the schema.
     """
 
     def __init__(
@@ -247,12 +253,14 @@ class Reviver:
         declared: Mapping[type, Declared],
         dropped: set[str] | None,
         is_from_go: bool,
-        has_json: bool,
+        classes: Classes,
     ) -> None:
         self._definitions, self._declared = whole.get("$defs", {}), declared
         self._dropped = dropped  # As in Reader.
         self._is_from_go = is_from_go
-        self._sees_all = has_json or bool(declared)  # Whether numbers, booleans and null may change.
+        self._checks_seconds = is_from_go and classes.has_durations
+        self._sees_all = classes.has_json or bool(declared)  # Whether numbers, booleans and null may change.
+        self._is_in_json = False
         self.has_changed = False
         self.has_nanoseconds = False  # Whether a time has digits that a datetime drops.
         self.excused: list[Any] = []  # The values that stand for another type, such as the integers and nulls of Go.
@@ -265,7 +273,7 @@ class Reviver:
         """
         is_rounded = type(data) is int and _is_rounded(data)
         is_of_go = self._is_from_go if data is None else type(data) is int and durations.is_here()
-        may_be_duration = self._is_from_go and type(data) is int and _may_be_nanoseconds(data)
+        may_be_duration = self._checks_seconds and type(data) is int and _may_be_nanoseconds(data)
         is_suspect = is_of_go or is_rounded or may_be_duration
         if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._sees_all or is_suspect):
             return data
@@ -291,14 +299,11 @@ class Reviver:
                 choices = [choice for choice in fitting if _may_be(data, choice, self._definitions)] or choices
             return self.revive(data, {**_choose(data, choices), "anyOf": None}, durations, is_open)
         if schema.get("x-form") == "json" and not isinstance(data, str) and not is_open:
-            self.has_changed = True
-            self.excused.append(data)
-            return json.dumps(data)  # pydantic writes the value of a Json, but reads only its text.
+            return self._json(data, schema.get("contentSchema"), durations)
         if isinstance(data, dict):
             return self._object(data, schema, durations, is_open)
         if isinstance(data, str) and schema.get("contentEncoding") == "base64" and "format" not in schema:
-            self.has_changed = True
-            return _decoded(data)
+            return self._bytes(data)
         if isinstance(data, str) and schema.get("x-form") in _TIMES and _NANOSECONDS.search(data):
             self.has_nanoseconds = True
         if isinstance(data, str) and schema.get("x-form") == "timedelta":
@@ -311,6 +316,24 @@ class Reviver:
         if schema.get("uniqueItems") and not is_open and (form := self._form(schema.get("items"))) in _TIMES:
             _check_distinct({item for item in data if isinstance(item, str)}, form, "items")
         return [at(i, self.revive, item, _item(schema, i), durations.below(i), is_open) for i, item in enumerate(data)]
+
+    def _json(self, data: Any, schema: Any, durations: Durations) -> str:
+        """pydantic writes the value of a Json, but reads only its text."""
+        self.has_changed = True
+        self.excused.append(data)
+        was_in_json, self._is_in_json = self._is_in_json, True
+        revived = self.revive(data, schema, durations)
+        self._is_in_json = was_in_json
+        return json.dumps(attempt("has no form in JSON", to_jsonable_python, revived))
+
+    def _bytes(self, text: str) -> bytes | str:
+        """Within a Json, pydantic writes and reads bytes as their text. Go may send either that or base64."""
+        if not self._is_in_json:
+            self.has_changed = True
+            return _decoded(text)
+        if self._is_from_go and text:
+            raise Refused("is bytes in a Json, which may be base64 or their own text: annotate it with Base64Bytes")
+        return text
 
     def _form(self, schema: Any) -> str:
         return str(resolved(schema or {}, self._definitions).get("x-form", ""))

@@ -413,7 +413,7 @@ class Codec:
         """Is like read, for plain JSON. is_from_go and durations are as in Reviver."""
         if type(data) in self._simple and is_plain(data):
             return data
-        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go, self._classes.has_json)
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, is_from_go, self._classes)
         try:
             revived = reviver.revive(data, self._schema["prefixItems"][0], durations)
             if reviver.has_nanoseconds:  # A refusal would stop each program that sends Go's time.Now().
@@ -451,7 +451,7 @@ class Codec:
         return not self._simple and _written.may_differ(self.core_schema())
 
     def _revived(self, data: Any, dropped: set[str]) -> Any:
-        reviver = _schema.Reviver(self._schema, self._declared, dropped, False, self._classes.has_json)
+        reviver = _schema.Reviver(self._schema, self._declared, dropped, False, self._classes)
         return reviver.revive(data, self._schema["prefixItems"][0], NO_DURATIONS)
 
     def takes_base64(self) -> bool:
