@@ -28,6 +28,3 @@ func (h *Hiding) Outlook(*User) (o Outlook) {
 	o.Why = errors.New("this needs Linux, and the system is " + runtime.GOOS)
 	return o
 }
-
-// UsesLandlock reports false. On Linux, it tells whether only Landlock can hide secrets.
-func UsesLandlock() bool { return false }

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/process/shim"
 )
 
 // Landlock can only allow, and a rule for a directory applies to all below it. So the directories above a secret are
@@ -60,12 +59,6 @@ func (v *view) mayHideForFree(place string) bool {
 		return false
 	}
 	return slices.Contains(v.closedDirs(), filepath.Dir(place))
-}
-
-// UsesLandlock reports whether only Landlock can hide secrets from the programs of this process's user.
-func UsesLandlock() bool {
-	m, _ := new(Hiding).method(nil) // The error says that nothing can.
-	return m == shim.Landlock
 }
 
 // ruleset returns a ruleset that allows all but the secrets of v. program is the shim.

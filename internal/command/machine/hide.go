@@ -18,18 +18,20 @@ var secretFlags = []string{"token-file", "secret-file", "database-file", "keys-f
 // hideSecrets keeps the jobs of l from the state directory dir, which may be empty, from the files that the flags of cmd
 // name, and from the keys of servers without state.
 func hideSecrets(cmd *cobra.Command, l *node.Launcher, dir string) {
-	files := server.Scratches()
+	var files []string
 	for _, name := range secretFlags {
 		if flag := cmd.Flags().Lookup(name); flag != nil {
 			files = append(files, flag.Value.String())
 		}
 	}
 	root, _ := server.ScratchRoot() // Without one, no copy of this user has keys here.
-	l.HidePlace(root)
+	roots := []string{root}
 	if os.Geteuid() == 0 { // The jobs of other users cannot enter it.
-		ofUnit := server.ScratchRootOf(serverUnitUser)
-		l.HidePlace(ofUnit)
-		files = append(files, server.ScratchesIn(ofUnit)...)
+		roots = append(roots, server.ScratchRootOf(serverUnitUser))
+	}
+	for _, root := range roots {
+		l.HidePlace(root)
+		files = append(files, server.ScratchesIn(root)...)
 	}
 	l.HideState(dir, files...)
 }

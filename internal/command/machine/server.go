@@ -101,7 +101,6 @@ func (s *serverFlags) run(cmd *cobra.Command, _ []string) error {
 	s.Ready = func(self enroll.Server, state *enroll.State) error {
 		return s.printBanner(cmd.OutOrStdout(), self, state)
 	}
-	s.ClosesDirs = s.IsStateless() && s.node.MayCloseDirs()
 	srv, err := server.Open(s.Config)
 	if err != nil {
 		return err

@@ -14,7 +14,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/enroll/membership"
 	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/node/runner"
-	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
 
@@ -56,13 +55,6 @@ func (l *Launcher) HideState(dir string, others ...string) {
 
 // HidePlace hides a directory in which other processes keep their keys or work, now or later.
 func (l *Launcher) HidePlace(dir string) { l.hidden.AddPlaces(dir) }
-
-// MayCloseDirs reports whether the node may get pools whose jobs cannot create files in the directories above a secret.
-func (l *Launcher) MayCloseDirs() bool {
-	mode, _ := l.hideMode() // Run reports the error.
-	mayHavePools := l.file != "" || len(l.poolFlags)+len(l.apps.names) > 0
-	return mayHavePools && mode != secrets.Off && process.UsesLandlock()
-}
 
 // hideKeysIn hides what is secret in a state directory.
 func (l *Launcher) hideKeysIn(dir string) {

@@ -36,8 +36,6 @@ type Config struct {
 	Join, Token string
 	// Secret makes the server one of equal copies, which need neither Join nor Token. It may be empty.
 	Secret secret.Set
-	// ClosesDirs says that the jobs of the server cannot create files in the directories above its keys.
-	ClosesDirs bool
 	// Forget has the names of servers that have stopped for good.
 	Forget []string
 	// TLSCert and TLSKey are the files of a certificate that the operator brings. Both may be empty.

@@ -30,29 +30,15 @@ const (
 	rootTimeout = 30 * time.Second
 )
 
-// scratchRoots returns where this user's copies may have their scratch directories, the best place first. That is memory,
-// and Docker and Kubernetes leave /dev/shm writable under a read-only root. But semaphores and shared memory work only
-// there, so a copy that closes the directories above its keys to its jobs prefers those that they do not need.
-func scratchRoots(closesDirs bool) (roots []string) {
-	bases := []string{sharedMemory, os.Getenv("XDG_RUNTIME_DIR"), os.TempDir()}
-	if closesDirs {
-		bases = []string{os.Getenv("XDG_RUNTIME_DIR"), "/var/tmp", sharedMemory, os.TempDir()}
-	}
-	for _, base := range bases {
-		if _, err := os.Stat(base); err == nil {
-			roots = append(roots, filepath.Join(base, rootPrefix+strconv.Itoa(os.Geteuid())))
-		}
-	}
-	return roots
-}
-
-// ScratchRoot returns the directory that usually has the scratch directories of this user's copies.
-func ScratchRoot() (string, error) { return openFirst(scratchRoots(false)) }
-
-// openFirst returns the first of roots that is writable and private. It creates that if it is missing.
-func openFirst(roots []string) (string, error) {
+// ScratchRoot returns the directory that has the scratch directories of this user's copies. It prefers memory.
+// Docker and Kubernetes leave /dev/shm writable under a read-only root.
+func ScratchRoot() (string, error) {
 	var failures []string
-	for _, root := range roots {
+	for _, base := range []string{sharedMemory, os.Getenv("XDG_RUNTIME_DIR"), os.TempDir()} {
+		if _, err := os.Stat(base); err != nil {
+			continue
+		}
+		root := filepath.Join(base, rootPrefix+strconv.Itoa(os.Geteuid()))
 		err := statedir.MakePrivate(root)
 		if err == nil {
 			_, err = statedir.Open(root)
@@ -78,14 +64,6 @@ func ScratchRootOf(name string) string {
 		return "" // No copy of that user can have keys there.
 	}
 	return root
-}
-
-// Scratches returns the directories of this user's copies, wherever they are.
-func Scratches() (dirs []string) {
-	for _, root := range scratchRoots(true) {
-		dirs = append(dirs, ScratchesIn(root)...)
-	}
-	return dirs
 }
 
 // ScratchesIn returns the directories of the copies in root, which is a [ScratchRoot] or empty.

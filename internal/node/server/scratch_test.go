@@ -2,8 +2,6 @@ package server
 
 import (
 	"os"
-	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/must"
@@ -22,20 +20,5 @@ func TestScratch_removesOnlyThoseOfDeadCopies(t *testing.T) {
 	}
 	if live.Close() != nil || next.Close() != nil || len(must.Get(os.ReadDir(root))) != 1 {
 		t.Error("more than the lock of the root is left")
-	}
-}
-
-func TestScratch_leavesSharedMemoryToJobsThatWouldLoseIt(t *testing.T) {
-	own := t.TempDir()
-	t.Setenv("XDG_RUNTIME_DIR", own)
-	root := must.Get(openFirst(scratchRoots(true)))
-	s := must.Get(newScratch(root))
-	defer s.Close()
-	if filepath.Dir(root) != own || !slices.Contains(Scratches(), s.path) {
-		t.Errorf("the keys are in %s, and those in %q are hidden", s.path, Scratches())
-	}
-	t.Setenv("XDG_RUNTIME_DIR", "")
-	if _, err := os.Stat("/var/tmp"); err == nil && filepath.Dir(scratchRoots(true)[0]) != "/var/tmp" {
-		t.Errorf("without a directory of the user, the places are %q", scratchRoots(true))
 	}
 }

@@ -64,7 +64,7 @@ type stateless struct {
 
 // newStateless does not use the network. The caller must close the result.
 func newStateless(cfg *Config) (*stateless, error) {
-	root, err := openFirst(scratchRoots(cfg.ClosesDirs))
+	root, err := ScratchRoot()
 	if err != nil {
 		return nil, err
 	}
