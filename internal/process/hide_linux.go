@@ -274,18 +274,28 @@ func notHidden(errno uint32) error {
 
 // key returns the key of v.
 func (v *view) key() viewKey {
+	if v == nil || v.hasNamespace() {
+		return v.keyWith(nil)
+	}
+	return v.keyWith(v.closedDirs())
+}
+
+// parentKey is the key of v for a [Parent]. It ignores new files in closed directories: they may come all the time, and
+// each outdated parent stays until its last fork has ended.
+func (v *view) parentKey() viewKey { return v.keyWith(nil) }
+
+// keyWith returns a key of v that also changes with each of dirs.
+func (v *view) keyWith(dirs []string) viewKey {
 	if v == nil {
 		return ""
 	}
 	var key []byte
-	changing := slices.Clone(v.hiding.Shown)
+	changing := slices.Concat(v.hiding.Shown, dirs)
 	if v.hasNamespace() {
 		key = fmt.Append(key, mountsVersion())
 		if in := v.hiding.StandIn; in != nil {
 			changing = append(changing, in.Dir)
 		}
-	} else {
-		changing = append(changing, v.closedDirs()...)
 	}
 	for _, s := range v.secrets {
 		key = append(append(key, 0), s.path...)

@@ -149,7 +149,7 @@ func hider() (err error) {
 	err = errors.Join(
 		run(isHidden+works),
 		run("mkdir -p ~/.tool/cache"), run("echo >~/.tool/cache/file; cat ~/.tool/cache/file"),
-		checkOutdated(g, r, func() error { return write("up/state/ca", "plain") }),
+		checkOutdated(g, r, true, func() error { return write("up/state/ca", "plain") }),
 		write("up/state/key", "another secret"), write("token", "another secret"), write("logins/file", "secret"), write("later", "plain"),
 		run(isHidden+"cat later"),
 		os.Rename("up", "moved"), // As a program can, unless Landlock hides the secret.
@@ -159,7 +159,7 @@ func hider() (err error) {
 		return gone
 	}
 	if method == shim.Landlock {
-		err = errors.Join(err, run("echo >work/new; cat spare/place/plain"), checkOutdated(g, r, func() error { return write("newer", "plain") }))
+		err = errors.Join(err, run("echo >work/new; cat spare/place/plain"), checkOutdated(g, r, false, func() error { return write("newer", "plain") }))
 	} else {
 		err = errors.Join(err, run("cat logins/copy; echo >~/new; rm ~/new"))
 	}
@@ -172,8 +172,8 @@ func hider() (err error) {
 // uncovering has the capabilities with which a program would get past each way of hiding.
 const uncovering uint64 = 1<<unix.CAP_SYS_ADMIN | 1<<unix.CAP_SYS_PTRACE | 1<<unix.CAP_PERFMON | 1<<unix.CAP_DAC_READ_SEARCH | 1<<unix.CAP_SYS_RAWIO
 
-// checkOutdated returns an error unless change outdates a parent.
-func checkOutdated(g *Group, r *Restrictions, change func() error) error {
+// checkOutdated returns an error unless want says whether change outdates a parent.
+func checkOutdated(g *Group, r *Restrictions, want bool, change func() error) error {
 	answers, err := os.Open(os.DevNull)
 	if err != nil {
 		return err
@@ -183,10 +183,10 @@ func checkOutdated(g *Group, r *Restrictions, change func() error) error {
 		return err
 	}
 	<-p.Done()
-	if err := change(); err != nil || p.IsOutdated() {
+	if err := change(); err != nil || p.IsOutdated() == want {
 		return err
 	}
-	return errors.New("a parent that misses a new file is not outdated")
+	return fmt.Errorf("a parent is outdated: %t, want %t", !want, want)
 }
 
 // runScript runs a script with a lasting shim or with one of its own, and returns an error unless it succeeds.

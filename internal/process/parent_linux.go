@@ -88,7 +88,7 @@ func (p *Parent) Release(ctx context.Context) error {
 // IsOutdated reports whether a new program would see other files than the forks of p do; see [Hiding].
 func (p *Parent) IsOutdated() bool {
 	v, err := p.rights.view()
-	return err != nil || v.key() != p.view
+	return err != nil || v.parentKey() != p.view
 }
 
 // moveTo moves a process into a control group.

@@ -85,7 +85,7 @@ func (g *Group) startTree(ctx context.Context, t *Tree, c Command) error {
 	}
 	if c.becomes != nil {
 		c.becomes.env = c.Env
-		c.becomes.rights, c.becomes.view = c.Restrictions, v.key()
+		c.becomes.rights, c.becomes.view = c.Restrictions, v.parentKey()
 	}
 	return g.onSpawner(ctx, func() error { return g.startShim(t, c, m.shim, r, v) })
 }
