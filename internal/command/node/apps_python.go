@@ -18,6 +18,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/settings"
+	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/process"
 )
 
@@ -79,7 +80,7 @@ func findPython(flag, self, active string) python {
 // output is dropped, because each worker prints the same when it imports the app. code may be nil, and may come with an
 // error. hiding may be nil, too.
 func (p python) askSettings(ctx context.Context, app string, hiding *process.Hiding, stderr io.Writer) (text []byte, code *appcode.Code, err error) {
-	rights := &process.Restrictions{Hiding: hiding} // Like a worker, it gets neither secrets nor the right to change its user.
+	rights := &process.Restrictions{Hiding: hiding, Withhold: secrets.Variables()} // Like a worker, it gets neither secrets nor the right to change its user.
 	if err := rights.Prepare(); err != nil {
 		return nil, nil, fmt.Errorf("app %s: %w", app, err)
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/process"
@@ -38,15 +37,8 @@ func (c Config) hiding() *process.Hiding {
 
 // withheldSecrets returns the variables that may have Tandem's own secrets or their files, except for those that Inherit
 // lists by their whole name.
-func (c Config) withheldSecrets() (names []string) {
-	for _, name := range []string{"TANDEM_TOKEN", "TANDEM_JOIN_TOKEN", "TANDEM_SECRET", "TANDEM_DATABASE"} {
-		names = append(names, name, name+"_FILE")
-	}
-	const cluster = "TANDEM_CLUSTER" // The URL of a NATS server may have a password.
-	if url := os.Getenv(cluster); address.Strip(url) != url {
-		names = append(names, cluster)
-	}
-	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(c.Inherit, name) })
+func (c Config) withheldSecrets() []string {
+	return slices.DeleteFunc(secrets.Variables(), func(name string) bool { return slices.Contains(c.Inherit, name) })
 }
 
 // values returns the values that the settings give a variable, for any worker.

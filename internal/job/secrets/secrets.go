@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/user/logins"
@@ -109,6 +110,18 @@ func (m *Machine) ServesOthers() bool {
 	return m.hasCallers
 }
 
+// Variables returns the names of the variables that may have a secret of Tandem, or the path of one.
+func Variables() (names []string) {
+	for _, name := range []string{"TANDEM_TOKEN", "TANDEM_JOIN_TOKEN", "TANDEM_SECRET", "TANDEM_DATABASE"} {
+		names = append(names, name, name+"_FILE")
+	}
+	const cluster = "TANDEM_CLUSTER" // The URL of a NATS server may have a password.
+	if url := os.Getenv(cluster); address.Strip(url) != url {
+		names = append(names, cluster)
+	}
+	return names
+}
+
 // Named is what the settings of a pool give its jobs. Paths may be empty.
 type Named struct {
 	Logins []string // The names of saved clusters.
@@ -124,7 +137,8 @@ func (m *Machine) HidingFor(n Named) *process.Hiding {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	h := &process.Hiding{Secrets: &m.Secrets, Needed: n.Needed, Lent: n.Keys, Shown: slices.Concat(n.Files, m.authorities), AvoidsLandlock: !m.hasCallers}
+	h := &process.Hiding{Secrets: &m.Secrets, Needed: n.Needed, Lent: n.Keys, Shown: slices.Concat(n.Files, m.authorities)}
+	h.AvoidsLandlock = !m.hasCallers && m.Mode != Insist
 	if slices.Contains(n.Logins, logins.LocalName) {
 		local, _, _ := logins.RunningLocal() // Jobs report a damaged file.
 		h.Lent = append(slices.Clip(h.Lent), local.Keys)
