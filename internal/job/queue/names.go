@@ -84,7 +84,7 @@ func (c *Client) CheckName(ctx context.Context, self identity.UUID, q NameQuesti
 }
 
 // Believes reports whether the canceller that q is about may be recorded as it is. self is the node of c. A cancel must not
-// wait long, and most names are no logins. So the result is true if no server answers at all.
+// wait long, and most names are no logins. So it asks only once, and the result is true if no server answers.
 func (c *Client) Believes(ctx context.Context, self identity.UUID, q NameQuestion) bool {
 	if _, isFresh := c.passed.find(namedCaller{q.Asker, q.Owner}); isFresh {
 		return true
@@ -99,7 +99,7 @@ func (c *Client) Believes(ctx context.Context, self identity.UUID, q NameQuestio
 	return err == nil || answer != NeedsARun
 }
 
-// askAboutName asks the registrars until ctx is done, and then the dispatcher if they leave the answer to that.
+// askAboutName asks the registrars until ctx is done, or about a canceller once, and then the dispatcher if they leave the answer to that.
 func (c *Client) askAboutName(ctx context.Context, self identity.UUID, q *NameQuestion) (NameAnswer, error) {
 	for {
 		try, stop := lag.WithTimeout(ctx, AnswerTimeout)
@@ -111,8 +111,8 @@ func (c *Client) askAboutName(ctx context.Context, self identity.UUID, q *NameQu
 		case answer == NeedsARun:
 			_, err = c.Ask(ctx, q)
 			return answer, err
-		case err == nil:
-			return answer, nil
+		case err == nil, q.IsCanceller:
+			return answer, err
 		// No machine can join a registrar in a user's program.
 		case errors.Is(err, fault.ErrUnreachable) && c.hasRegistrarWithoutQueue(ctx):
 			return OpenName, nil
