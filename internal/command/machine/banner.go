@@ -104,12 +104,14 @@ func (s *serverFlags) welcome(w io.Writer, self enroll.Server, state *enroll.Sta
 	} else {
 		s.printTokenCommands(w)
 	}
-	s.logIn(w, self, state, admin)
-	return nil
+	if isSaved := s.logIn(w, self, state, admin); !isSaved && !showsTokens { // Nobody has the token.
+		_, err = state.Revoke(admin, localUser())
+	}
+	return err
 }
 
 // logIn saves the token admin for the commands of this user.
-func (s *serverFlags) logIn(w io.Writer, self enroll.Server, state *enroll.State, admin string) {
+func (s *serverFlags) logIn(w io.Writer, self enroll.Server, state *enroll.State, admin string) (isSaved bool) {
 	own := savedCluster([]enroll.Server{self}, admin, state.Authority()) // This machine may not reach the front.
 	name := addressOf(self)
 	// A login with this name may be the only one for the cluster of the backup, or of the lost keys.
@@ -121,9 +123,11 @@ func (s *serverFlags) logIn(w io.Writer, self enroll.Server, state *enroll.State
 	switch isCurrent, err := saved.SaveAside(name, own); {
 	case err != nil:
 		fmt.Fprintf(w, "Commands on this machine must log in, too: %v\n\n", err)
+		return false
 	case isCurrent:
 		fmt.Fprint(w, "Commands on this machine are logged in already.\n\n")
 	}
+	return true
 }
 
 // commandAt returns the command that uses a token of that kind with the server at addr.

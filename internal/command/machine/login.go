@@ -120,7 +120,8 @@ func (l *login) byToken(ctx context.Context, text, token string) (name string, c
 	_, rest, isURL := strings.Cut(strings.TrimRight(text, "/"), "://")
 	_, hasPin := enroll.PinIn(token)
 	hasGatewayFlags := l.ca != "" || len(l.registrars) > 0
-	mayBeServer := hasPin && !hasGatewayFlags && !strings.Contains(rest, "/")
+	isGatewayURL := strings.Contains(rest, "/") || strings.HasPrefix(text, "http://")
+	mayBeServer := hasPin && !hasGatewayFlags && !isGatewayURL
 	if isURL && !mayBeServer {
 		return l.atGateway(text, token)
 	}

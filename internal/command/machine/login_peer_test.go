@@ -57,3 +57,16 @@ func TestLogin_sendsItsTokenOnlyInTheWayOfItsPeer(t *testing.T) {
 		}
 	}
 }
+
+// A proxy on this machine may lead to a gateway whose tokens have a pin.
+func TestLogin_takesPlainHTTPForAGateway(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	token, _, err := must.Get(enroll.Create(t.TempDir(), nil)).Mint(enroll.Token{Kind: enroll.Login, Owner: "ann", Scopes: []keys.Scope{keys.Call}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const url = "http://127.0.0.1:8080"
+	if _, c, err := new(login).byToken(t.Context(), url, token); err != nil || c.Gateway != url {
+		t.Errorf("the gateway is %q: %v", c.Gateway, err)
+	}
+}
