@@ -8,7 +8,6 @@
 //		})
 //	}
 //
-// A service keeps working in a cluster of any later release of Tandem, so an upgrade of the servers needs no new build.
 // Package server does the same as Main for a program that embeds its server.
 //
 // # Environment
