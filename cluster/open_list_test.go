@@ -168,6 +168,7 @@ func eachSource(t *testing.T, pkg string, visit func(set *token.FileSet, name st
 var excepted = map[string][]string{
 	"internal/process/reexec.go":          {"os.Getenv", "os.Exit", "os.Stdout", "os.Stderr"}, // The process of an actor, which only RunChild ends.
 	"internal/process/features_linux.go":  {"os.Getenv"},                                      // Where the shim is.
+	"internal/process/restrict_linux.go":  {"os.Getenv"},                                      // Whether there is a secret to withhold.
 	"internal/process/shim/shim_linux.go": {"os.Stderr", "os.Exit"},                           // The process between a program and its host.
 	"internal/process/shim/shim_other.go": {"os.Stderr", "os.Exit"},                           // The same.
 	"internal/process/shim/hide_linux.go": {"os.Stderr"},                                      // The same.
