@@ -91,14 +91,17 @@ func (d nodeDoor) AddPrivate(isPrivate func(identity.ActorID) bool) {
 	d.node.isPrivate.Store(&either)
 }
 
+// NodeID returns the id of the node.
+func (d nodeDoor) NodeID() identity.UUID { return d.node.id.UUID }
+
 // Queue returns the client with which the node reaches the queue of the registrars. The first call makes it with create.
 // The node must be served.
-func (d nodeDoor) Queue(create func(bus Bus, realm string, node identity.UUID) any) any {
+func (d nodeDoor) Queue(create func(bus Bus, realm string) any) any {
 	n := d.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.queue == nil {
-		n.queue = create(n.bus, n.realm, n.id.UUID)
+		n.queue = create(n.bus, n.realm)
 	}
 	return n.queue
 }
