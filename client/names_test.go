@@ -182,9 +182,9 @@ func TestNames_Q39AMachinePassesOnTheCancellerOfItsJob(t *testing.T) {
 	w.client(t, "bob")
 	jobs := must(parent.Provide(machine))(t)
 	wantIs(t, tied.Provide(machine), nil)
-	job, children := parent.Job{ID: identity.New(), Node: machine.ID().Node.Name}, make(chan string, 2)
+	running, children := parent.Job{ID: identity.New(), Node: machine.ID().Node.Name}, make(chan string, 2)
 	must(machine.Spawn(ctx, "parent", double.Serve(func(ctx context.Context, _ int) (int, error) {
-		jobs.Add(ctx, job.ID) // It stays, so that a watch may also come after the end of the job.
+		jobs.Add(ctx, running.ID) // It stays, so that a watch may also come after the end of the job.
 		for i, o := range []options{{Delay: time.Hour}, {}} {
 			child, err := hang.Queue(ctx, machine.Named("jobs"), fmt.Sprint("child", i), o)
 			if err != nil {
@@ -201,7 +201,7 @@ func TestNames_Q39AMachinePassesOnTheCancellerOfItsJob(t *testing.T) {
 	must(runs.Client{Node: w.Node()}.Cancel(w.Node().As(ctx, "bob", identity.New()), runOf(t, w.Node(), root.ID()), ""))(t)
 	w.wantCanceller(t, root.ID(), "bob")
 	for _, id := range ids {
-		call := tied.Call{Run: runOf(t, machine, id), Job: job}
+		call := tied.Call{Run: runOf(t, machine, id), Job: running}
 		testkit.Eventually(t, "the cancel by the watch", func() bool {
 			call.WatchAt(machine, machine.ID().Node)() // Its end makes it look at the job.
 			run := runOf(t, w.Node(), id)

@@ -27,7 +27,7 @@ const npmTimeout = 10 * time.Minute
 
 // typescriptPools are the pools that the tests need beside those of docs/typescript.md.
 const typescriptPools = `
-  probe: {command: [nodejs, probe.mjs], dir: ., concurrency: 64, ladder: {ask: 1m}}
+  probe: {command: [nodejs, probe.mjs], dir: ., concurrency: 64, ladder: {ask: 1m}, inherit: ["*", TANDEM_TOKEN_FILE]}
   caller: {command: [nodejs, caller.mjs], dir: ., workers: 1, concurrency: 8, calls: [probe]}
   owned: {command: [nodejs, caller.mjs], dir: ., workers: 1, calls: [probe], owner: admin}
   sh: {command: [sh, -c], protocol: lines, workers: 16, accept: {send: true, fetch: true}}

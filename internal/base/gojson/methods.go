@@ -57,7 +57,7 @@ func hasOddOffset(v reflect.Value) bool {
 func Writable(v reflect.Value) any {
 	copied := reflect.New(v.Type())
 	copied.Elem().Set(v)
-	if t, ok := copied.Interface().(*time.Time); ok && hasOddOffset(v) {
+	if t, ok := reflect.TypeAssert[*time.Time](copied); ok && hasOddOffset(v) {
 		*t = t.UTC()
 	}
 	return copied.Interface()

@@ -54,7 +54,7 @@ var execGroups = []cli.FlagGroup{
 	{Title: "Queued runs that exist only once", Flags: onceFlags},
 	{Title: "Variables and files of a program", Flags: []string{"env", "dir", "send", "exclude", "fetch", "into"}},
 	{Title: "Batches: one job for each line, which {} stands for", Flags: slices.Concat([]string{"each", "tag"}, eachFlags)},
-	{Title: "Columns in the lines of a batch: {1}, {2} or {name}", Flags: []string{"colsep", "csv", "header", "trim", "escape"}},
+	{Title: "Columns in the lines of a batch: {1}, {2} or {name}", Flags: []string{"colsep", "csv", "header", "all-rows", "trim", "escape"}},
 	{Title: "The cluster", Flags: []string{"use", "nats", "join", "gateway", "as", "token-file", "keys", "nats-creds", "realm", "link-timeout"}},
 }
 
