@@ -24,7 +24,7 @@ const laptopPools = `pools:
     protocol: lines
     workers: 3
     queue: 4
-    env: {MARK: %s}
+    env: {MARK: %s, TANDEM_KEYS: %q}
     accept: {env: [NAME], send: true, fetch: true}
   say: {command: [printf, '[%%s]\n'], protocol: lines, workers: 2}
 `
@@ -43,7 +43,7 @@ func TestLongCommands_behaveTheSameJoinedAndThroughAGateway(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	o := newRunCluster(t)
-	o.write("laptop.yaml", fmt.Sprintf(laptopPools, o.mark))
+	o.write("laptop.yaml", fmt.Sprintf(laptopPools, o.mark, o.path("keys")))
 	start(t, o.env, "node", "run", "--name", "far", "--actor", "echo", "--config", o.path("laptop.yaml")).prints(3, `"actor registered"`)
 	askUntil(t, "lists without a doubt, which a registrar has just after its start", func() bool {
 		_, doubt, code := run(t, o.env, "node", "runs", "-o", "name")
