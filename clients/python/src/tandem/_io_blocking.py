@@ -9,6 +9,7 @@ import contextlib
 import contextvars
 import math
 import os
+import queue
 import socket
 import threading
 import time
@@ -48,7 +49,7 @@ def _block(watch: Watch | None, deadline: float) -> bool:
     if not watch:
         thread, seconds = threading.current_thread(), max(deadline - time.monotonic(), 0)
         if isinstance(thread, _Thread):
-            thread.canceled.wait(seconds)
+            thread.sleep(seconds)
             thread.check()
         elif seconds:
             time.sleep(seconds)
@@ -156,15 +157,27 @@ class _Thread(threading.Thread):
         super().__init__(name="tandem", daemon=True)
         self._work, self._variables = work, contextvars.copy_context()
         self.reason = ""
-        self.canceled = threading.Event()
+        self._is_canceled = False
+        # An Event is not reentrant, and a finalizer that the garbage collector runs in this thread may sleep, too.
+        self._wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
         self.watchers: set[OnCancel] = set()
 
     def run(self) -> None:
         with contextlib.suppress(Interrupted):
             self._variables.run(complete, self._work)
 
+    def cancel(self, reason: str) -> None:
+        self.reason, self._is_canceled = reason, True
+        self._wakeups.put(None)
+
+    def sleep(self, seconds: float) -> None:
+        if not self._is_canceled:
+            with contextlib.suppress(queue.Empty):
+                self._wakeups.get(timeout=seconds)
+                self._wakeups.put(None)  # This sleep may have interrupted another.
+
     def check(self) -> None:
-        if self.canceled.is_set():
+        if self._is_canceled:
             raise Interrupted(self.reason)
 
 
@@ -175,8 +188,7 @@ class _ThreadTask:
         self._thread.start()
 
     def cancel(self, reason: str) -> None:
-        self._thread.reason = reason
-        self._thread.canceled.set()
+        self._thread.cancel(reason)
         self._cancels += [_ThreadTask(on_cancel(reason)) for on_cancel in self._thread.watchers.copy()]
 
     async def join(self, timeout: float | None = None) -> None:
