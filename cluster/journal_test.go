@@ -16,11 +16,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
 
-var recordTo = flag.String("record", "", "write the events of scenarios to this directory, as ../journal/testdata")
+var recordTo = flag.String("record", "", "write the events of scenarios to this directory, as ../internal/journal/testdata")
 
 // A reporter is what a registrar has of the world's events.
 type reporter struct {

@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/process"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // An assignment is the configuration that an actor's process receives when it starts.

@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // These endpoints end as their argument says.

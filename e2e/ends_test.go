@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 	workerlib "github.com/tandem-actors/tandem/worker"
 )
 

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 var figures = flag.Bool("figures", false, "run the measurements that take minutes")

@@ -19,8 +19,8 @@ import (
 	goclient "github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // An optionRow says how each entrance spells one option of runs. An empty spelling means that it lacks the option. $NAME

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 const outcomesWorker = `import os, time, worker

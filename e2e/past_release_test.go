@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // The archive has the state directories of a registrar and a node of release 8bfb7bc, and the node's run logs. The node

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // exchange sends a request with an optional body, and decodes a successful answer into each of answers. A POST starts a

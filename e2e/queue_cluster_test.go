@@ -15,9 +15,9 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
-	"github.com/tandem-actors/tandem/journal"
 	workerlib "github.com/tandem-actors/tandem/worker"
 )
 

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 var updateFrom = flag.String("update.from", "", "directory with the commands of the release 56c698a7, for TestLongUpdate")

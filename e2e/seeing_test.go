@@ -11,9 +11,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // An answer is what one way of seeing says about a cancel. Actors are name@node.

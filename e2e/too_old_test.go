@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 var refuseFrom = flag.String("refuse.from", "", "directory with the commands of the release 307a7d8f, for TestLongTooOld")

@@ -7,7 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // QueueAll queues the first of all as [runs.Starter.QueueInOrder] does. The caller passes the next one to [Local.Queue]. all is

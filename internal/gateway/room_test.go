@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/budget"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // While slow clients hold the memory for large outputs, a stream waits and a request for one answer is refused.

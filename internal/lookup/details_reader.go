@@ -7,9 +7,9 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/internal/viewer"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // detailsTimeout keeps a slow store from delaying an explanation that is ready otherwise.

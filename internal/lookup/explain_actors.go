@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // In events, requests, runs, nodes and their services look like actors. This file tells them apart.

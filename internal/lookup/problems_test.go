@@ -8,8 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestProblem_keepsTheReleasedStatusOfEachRoute(t *testing.T) {

@@ -1,8 +1,8 @@
 package lookup
 
 import (
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/viewer"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Rights say whose work a request may concern. They can be compared. The zero value reaches all work, and sees only

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // ExplanationFor returns what an owner may see of x who may not observe the cluster, or nil if that is nothing. It does

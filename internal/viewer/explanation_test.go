@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestExplanationFor_showsOnlyWhatConcernsTheOwner(t *testing.T) {

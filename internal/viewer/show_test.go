@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestShow_findsRecordsAtAnyDepthAndLeavesTheOriginal(t *testing.T) {

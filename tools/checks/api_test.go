@@ -22,7 +22,7 @@ var accept = flag.Bool("accept", false, "write what packages export to their api
 
 // public lists the packages that programs of users can import.
 var public = []string{
-	"builtin/echo", "builtin/search", "client", "cluster", "clustertest", "context", "discovery", "fault", "identity", "journal", "telemetry", "transport",
+	"builtin/echo", "builtin/search", "client", "cluster", "clustertest", "context", "discovery", "fault", "identity", "telemetry", "transport",
 	"server", "service", "telemetry/sampling", "transport/broker", "worker",
 }
 

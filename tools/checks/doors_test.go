@@ -105,7 +105,7 @@ func isPackage(e ast.Expr, imported []string) bool {
 func TestDoors_areFew(t *testing.T) {
 	t.Parallel()
 	want := []string{
-		"cluster", "cluster.Node", "discovery", "discovery.Client", "discovery.Registrar", "journal", "journal.Node", "transport.Port",
+		"cluster", "cluster.Node", "discovery", "discovery.Client", "discovery.Registrar", "transport.Port",
 	}
 	var got []string
 	for _, pkg := range public {

@@ -15,37 +15,6 @@ import (
 // internalNotice begins the paragraph that marks a released name which only Tandem's own programs need.
 const internalNotice = "Deprecated: Internal to Tandem."
 
-// Most of journal is the wire format of our own processes, and each exported name must be kept forever. A count is
-// enough to notice a new one, because .ci/apidiff lets none be removed.
-func TestAPI_journalGainsNoExport(t *testing.T) {
-	t.Parallel()
-	const released = 493
-	got := 0
-	for _, f := range parseWithComments(t, "journal") {
-		got += countExports(f)
-	}
-	if got != released {
-		t.Errorf("journal exports %d names, methods and fields, want %d: declare new ones in an internal package", got, released)
-	}
-}
-
-// The linter lets our own code use what has the notice, so the notice must not become a way to export more.
-func TestAPI_noMoreNamesAreInternal(t *testing.T) {
-	t.Parallel()
-	released := map[string]int{"cluster": 19, "journal": 55}
-	for _, pkg := range public {
-		got := 0
-		for _, f := range parseWithComments(t, pkg) {
-			for _, comment := range f.Comments {
-				got += strings.Count(comment.Text(), internalNotice)
-			}
-		}
-		if got != released[pkg] {
-			t.Errorf("%s marks %d declarations as internal, want %d: export nothing that only Tandem needs", pkg, got, released[pkg])
-		}
-	}
-}
-
 // A function that neither the manual nor an example shows is likely to serve only our commands.
 func TestAPI_functionsOfClusterAreShownToUsers(t *testing.T) {
 	t.Parallel()
@@ -104,32 +73,6 @@ func parseWithComments(t *testing.T, pkg string) (files []*ast.File) {
 		files = append(files, f)
 	}
 	return files
-}
-
-// countExports counts the constants, variables, types, functions, methods and fields that f exports. It removes all
-// others from f.
-func countExports(f *ast.File) (count int) {
-	ast.FileExports(f)
-	ast.Inspect(f, func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.FuncDecl:
-			if isPublicFunc(n) {
-				count++
-			}
-			return false
-		case *ast.ValueSpec:
-			count += len(n.Names)
-			return false
-		case *ast.TypeSpec:
-			count++
-		case *ast.StructType:
-			count += n.Fields.NumFields()
-		case *ast.InterfaceType:
-			count += n.Methods.NumFields()
-		}
-		return true
-	})
-	return count
 }
 
 // isPublicFunc reports whether users can call fn.

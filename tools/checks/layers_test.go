@@ -14,7 +14,7 @@ const module = "github.com/tandem-actors/tandem"
 // library is what programs import, with the folders below it.
 var library = []string{
 	"identity", "telemetry", "internal/base", "internal/codec", "fault", "context", "internal/link", "internal/process", "transport",
-	"internal/trust", "internal/user", "internal/protocol", "internal/runproto", "discovery", "journal", "worker", "internal/actor", "cluster",
+	"internal/trust", "internal/user", "internal/protocol", "internal/runproto", "discovery", "internal/journal", "worker", "internal/actor", "cluster",
 }
 
 // uses has one rule for each folder: the other folders that its packages may import. Tests may import more.
@@ -33,7 +33,7 @@ var uses = map[string][]string{
 	"internal/protocol": {"identity", "internal/base", "fault", "internal/link"},
 	"internal/runproto": {"identity", "internal/base", "fault", "internal/link", "transport"},
 	"discovery":         {"identity", "internal/base", "fault", "internal/link", "internal/trust", "internal/protocol"},
-	"journal":           {"identity", "internal/base", "fault", "internal/link", "internal/process", "internal/protocol"},
+	"internal/journal":  {"identity", "internal/base", "fault", "internal/link", "internal/process", "internal/protocol"},
 	"worker":            {"internal/base", "internal/runproto", "telemetry"}, // Only otelworker needs the last.
 	"internal/enroll":   libraryBelow("discovery"),
 	"internal/actor":    append(libraryBelow("internal/actor"), "internal/enroll"),
@@ -114,12 +114,12 @@ var owners = map[string][]string{
 	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers"},
 	"go.opentelemetry.io/otel":          {"server", "internal/actor/canceltrace", "internal/registrar/daemon", "internal/registrar/httpapi", "internal/registrar/dispatch", "internal/serve/web", "internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "internal/actor/driver", "internal/actor/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "internal/actor/engine", "internal/actor/refusals", "internal/job", "internal/job/pool/output", "telemetry/sampling", "internal/registrar/history"},
 	"google.golang.org/protobuf":        {"internal/registrar/history/replica", "internal/testkit/otlpsink"},
-	"github.com/fxamacker/cbor":         {"internal/actor/driver", "discovery", "fault", "internal/protocol/directory", "internal/runproto/goworker", "internal/actor/lease", "internal/actor/staying", "internal/codec/value", "journal", "internal/registrar/history/store", "internal/job/queue"},
+	"github.com/fxamacker/cbor":         {"internal/actor/driver", "discovery", "fault", "internal/protocol/directory", "internal/runproto/goworker", "internal/actor/lease", "internal/actor/staying", "internal/codec/value", "internal/journal", "internal/registrar/history/store", "internal/job/queue"},
 	"github.com/google/uuid":            {"identity", "discovery", "transport", "internal/trust/keys", "internal/node/otelsetup"},
 	"github.com/spf13/pflag":            {"internal/command/cli", "internal/command/settings", "internal/command/node"},
 	"go.yaml.in/yaml":                   {"internal/command/cli", "internal/command/settings"},
 	"github.com/mattn/go-runewidth":     {"internal/command/node"},
-	"golang.org/x/sync":                 {"discovery", "journal", "internal/command/batch", "internal/command/remote", "internal/gateway", "internal/gateway/apptools", "internal/job/batches", "internal/job/runs", "internal/job/runs/manager", "internal/registrar/history", "tools/soak"},
+	"golang.org/x/sync":                 {"discovery", "internal/journal", "internal/command/batch", "internal/command/remote", "internal/gateway", "internal/gateway/apptools", "internal/job/batches", "internal/job/runs", "internal/job/runs/manager", "internal/registrar/history", "tools/soak"},
 	"golang.org/x/sys":                  {"transport", "internal/job/archive", "internal/job/runs/notes", "internal/trust/provenance", "internal/process", "internal/serve/web"},
 	"html/template":                     nil, // With a template, the linker keeps all exported methods of all types: 8 MB.
 	"text/template":                     nil,

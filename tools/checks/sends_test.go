@@ -28,9 +28,9 @@ var bounded = map[string]string{
 	"internal/registrar/history/replica/link.go": "pieceSize bounds it",
 	"internal/registrar/machines/cordon.go":      "it has one policy",
 	"internal/registrar/machines/servers.go":     "it is about the few servers",
-	"journal/collect.go":                         "it is empty",
-	"journal/history.go":                         "it has one vote",
-	"journal/report.go":                          "encodeReport fits it",
+	"internal/journal/collect.go":                "it is empty",
+	"internal/journal/history.go":                "it has one vote",
+	"internal/journal/report.go":                 "encodeReport fits it",
 	"transport/direct_handshake.go":              "it has a few addresses",
 	"transport/port_backup.go":                   "it is a probe",
 }

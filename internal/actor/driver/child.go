@@ -20,8 +20,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/stacks"
 	"github.com/tandem-actors/tandem/internal/base/joboutput"
 	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
-	"github.com/tandem-actors/tandem/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 

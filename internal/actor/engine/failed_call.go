@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file decides which failed calls of Go code reach the history; see package calls.

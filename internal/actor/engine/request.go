@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A request is work that this node does for a client that is not an actor. Other nodes can cancel it by its ID,

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A node may end a million entities that have nothing to do. Their events would cost more than the ends themselves, so

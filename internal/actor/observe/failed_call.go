@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // callDetails has the fields of Details in package runs that a Go error fills.

@@ -25,8 +25,8 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Config describes a batch. If its template has Detach, the jobs are queued as runs, and nothing waits for them.

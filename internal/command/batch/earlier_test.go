@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestJudge_runsAJobAgainOnlyIfItsRunIsOver(t *testing.T) {

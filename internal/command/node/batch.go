@@ -18,8 +18,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func batchCommand() *cobra.Command {

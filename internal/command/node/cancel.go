@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A cancellation holds the flags of cancel.

@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/job/listing"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func psCommand() *cobra.Command {

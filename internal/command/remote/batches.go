@@ -15,10 +15,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Batches finds and changes batches and groups of failures in the name of the user. Its errors have exit codes and hints.

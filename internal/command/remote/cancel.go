@@ -12,9 +12,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // CancelTimeout is how long a cancel waits for a gateway, or for the end of the work.

@@ -17,8 +17,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/lag"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Limit (failures): Time in which a command that does not follow a run tries to read the rest of its output: {}. The

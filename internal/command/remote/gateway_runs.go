@@ -14,8 +14,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/lag"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func (c viaGateway) List(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {

@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/node/runner"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // joined is a [Cluster] of which the command is a node. It sends its requests to a gateway in its own process.

@@ -13,8 +13,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/lag"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Logs prints the output of the run or failed call with that id, or of the batch with that whole id. Unlike [Attach], it

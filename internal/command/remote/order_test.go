@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestExec_saysWhyAGatewayHasNotQueuedTheRun(t *testing.T) {

@@ -19,9 +19,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Cluster is a command's connection to a cluster. It is safe for concurrent use. viaGateway implements it, and so does

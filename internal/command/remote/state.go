@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file describes the attempts, the plan and the progress of a run. Its texts are not yet safe for a terminal.

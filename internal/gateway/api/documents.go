@@ -2,8 +2,8 @@ package api
 
 import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Title is that of the OpenAPI document, in all releases.

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"github.com/tandem-actors/tandem/internal/base/jsonscan"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Frame is one message of a stream.

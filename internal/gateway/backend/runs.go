@@ -17,9 +17,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // queue adds the run under the id that the caller has made, so another try adds no second one.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A cursor is a position in the output of a run: some whole frames, and some bytes of the text of the next one.

@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Store has the counts and the sizes of batches. Package history implements it. After an [*uncertain.Error], the

@@ -2,8 +2,8 @@ package cancels
 
 import (
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // StarterOf returns who has started the run, the request or the context of e, or zero if e does not say.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A Cause has what the reason of a failed run lacks. Only its record has that, and only those who may read the run get

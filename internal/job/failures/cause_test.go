@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestErrorLine_saysWhyAProgramHasFailed(t *testing.T) {

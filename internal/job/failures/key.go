@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/lazy"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A key is what failures have in common that differ only in numbers and paths. A group has the failures of one key, or

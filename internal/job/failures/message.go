@@ -7,7 +7,7 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // maxMessage is how many bytes of a message decide its group.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // DefaultSpan is how far back a [Query] reaches by default.

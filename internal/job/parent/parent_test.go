@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/simcluster"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A scene has a node with jobs, and a gateway's node.

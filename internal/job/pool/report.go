@@ -5,8 +5,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/process"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A reporter records in a node's journal how workers end.

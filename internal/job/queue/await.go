@@ -2,7 +2,7 @@ package queue
 
 import (
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // An Await is answered when a run no longer waits. After a few seconds, it gets an answer without a run.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A client takes such an end for all that there is, and asks the node for nothing more.

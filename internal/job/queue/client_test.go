@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A script is a bus that gives one answer after the other, and repeats the last. Nil stands for a lost one.

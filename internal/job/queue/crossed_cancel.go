@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A cancel can reach a run just after its attempt has failed. It is then why no retry follows, so the run names it.

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Records and answers of earlier releases have some facts only as texts for people. This file reads these texts, and

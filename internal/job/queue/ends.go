@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // StoreEnds commits the final records of runs of node, which need not have been queued. It splits them into messages

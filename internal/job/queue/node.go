@@ -2,7 +2,7 @@ package queue
 
 import (
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // ClientOf returns the queue client that all users of the node n share, and creates it on first use. The node keeps it as

@@ -8,8 +8,8 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/oversize"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // An oldQueue is a bus with 64 KB and a dispatcher of release 0.6, which takes no larger request. Its status is too large.

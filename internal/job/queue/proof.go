@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Proof says for which job a request acts. The servers need it only if a joined machine uses the name of a login. They

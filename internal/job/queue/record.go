@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // CallID returns the id for which [journal.Node.FindRecord] finds the record of a failed call. It differs from that of

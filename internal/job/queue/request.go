@@ -2,8 +2,8 @@ package queue
 
 import (
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Request asks the dispatcher for one thing. Its type is its kind:

@@ -3,7 +3,7 @@ package queue
 import (
 	"fmt"
 
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // MaxAttempts keeps the numbers of a run's frames within those that JavaScript holds exactly, even if all retries follow.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Covers reports whether on has the way in which r ended. A canceled run qualifies only if the drain of its node canceled

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A wireRequest is a [Request] as it is sent: each kind has an optional field. Release 0.6.0 reads and writes these

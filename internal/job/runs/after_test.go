@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestMembersIn_areWholeOrAnError(t *testing.T) {

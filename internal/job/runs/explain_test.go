@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestOwnTargets_ignoresTheWorkOfOthers(t *testing.T) {

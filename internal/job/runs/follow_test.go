@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestFollower_knowsAnUndeliveredRunByTheTypeOfTheError(t *testing.T) {

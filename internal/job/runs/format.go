@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // FormatOf returns the format of the answers of run; see package tagged. It is empty if an earlier release has stored

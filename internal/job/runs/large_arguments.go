@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // This file has the arguments that are too large for the record of a run. The history keeps them beside the record if the

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A freeRoom has room at once.

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // PeekLog returns the output that a run has so far, including what a function has printed.

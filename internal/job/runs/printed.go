@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A RecordedLog is the end of what readers with [View].Logs get of a function that has printed. It is a part of

@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/lag"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // logTimeout is how long a node may take to say whether it has the log of a run.

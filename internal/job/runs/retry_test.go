@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // failedRecord returns the record of a run that has failed to do spec.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // cancelTimeout bounds a cancel through the dashboard or the API. It is shorter than the deadline of the

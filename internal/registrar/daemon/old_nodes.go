@@ -13,9 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/compat"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file refuses our own nodes of a release before release.Previous. The programs of users may be just as old, and

@@ -19,9 +19,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/cancels"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Config says what a dashboard shows. Cancel and the fields of Work may be left out.

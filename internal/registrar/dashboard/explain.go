@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // explain returns how the work with the id in the path ended, and who stopped it. A call, which is a job that was not

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/discovery"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/viewer"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Limits of one message. Each class has its own, so that the others cannot crowd it out.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestSelectEvents_sendsOnlyTheNewestLosses(t *testing.T) {

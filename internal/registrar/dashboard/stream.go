@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 const (

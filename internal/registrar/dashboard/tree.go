@@ -12,8 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // maxBranches is how many descendants a page shows of each kind: failed ones, those that have not ended, and any.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A version is an actor whose code has a hash.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func ofKind(k runopt.Kind) option { return func(a *queue.Add) { a.Waiting.Kind = k } }

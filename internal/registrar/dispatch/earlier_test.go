@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // markAsEarlier changes w as releases 0.5.0 and 0.6.0 have stored it. The first also drops the extras of the second.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestCancel_Q6CountsEachRunOnceAcrossItsRepeats(t *testing.T) {

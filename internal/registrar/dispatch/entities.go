@@ -6,8 +6,8 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // The runs of all entities of a kind wait in one queue, and are offered to the hosts of that kind. So a million keys cost

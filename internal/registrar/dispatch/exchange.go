@@ -6,8 +6,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A pick says for which Want of a call a run was taken.

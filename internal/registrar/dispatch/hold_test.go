@@ -10,9 +10,9 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // snapshot returns a function that takes the store back to its present state.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // This file has the runs whose options only later releases know (Q36). The store has such a run after the servers have

@@ -3,7 +3,7 @@ package dispatch
 import (
 	"testing"
 
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestChores_readAssignedRunsOnceASecond(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestSchedule_S7CountsFailuresSinceItsLastSuccess(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestSchedule_S11SharesAUniqueRun(t *testing.T) {

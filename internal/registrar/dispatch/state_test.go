@@ -3,8 +3,8 @@ package dispatch
 import (
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestState_forgetsAHeldRunWhoseEntryIsNoRun(t *testing.T) {

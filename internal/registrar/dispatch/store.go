@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Store keeps the queue for all registrars, and lets one of them at a time change it. History.Lead implements

@@ -6,8 +6,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestList_Q26IsAwaitedBeforeANewTermHasReadIt(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // growEach makes each text and list in v long, one at a time, and calls check with its path.

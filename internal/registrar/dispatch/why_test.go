@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // why asks why the run id waits, as the history does. The result is zero if that is not known.

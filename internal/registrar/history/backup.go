@@ -4,9 +4,9 @@ import (
 	"context"
 	"io"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // CheckComplete returns an [*uncertain.Error] if a backup made now may be incomplete: records were lost, a trial read

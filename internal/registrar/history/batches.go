@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // Tallies calls yield for the tallies that q selects. An [*uncertain.Error] says why they may be wrong.

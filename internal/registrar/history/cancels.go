@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A cancel that cannot reach its node is kept in the store. The node gets it with its next receipt, which it needs

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // Errors of [History.DeclareDead].

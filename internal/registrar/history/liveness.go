@@ -8,9 +8,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // The dispatcher decides when the runs of a silent node are lost. This file tells it which nodes are silent, and asks

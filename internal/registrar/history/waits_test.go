@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // causes returns why the runs wait that r lists, the newest first. An unknown cause is "?".

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/outcomes"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestFailureMetrics_keepTextAsText(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A fleet is a registry whose nodes answer as the test says. Each actor whose name begins with "pool" is a pool at

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // oneRun finds the same run, whatever is asked.

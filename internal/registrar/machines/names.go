@@ -5,8 +5,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file tells the dispatcher and the nodes who may use the name of a login (M9).

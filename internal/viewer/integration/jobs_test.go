@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // startJob starts a job of owner in the pool of app, and returns a visitor with the token of that job.

@@ -9,7 +9,7 @@ import (
 	_ "github.com/tandem-actors/tandem/discovery"
 	_ "github.com/tandem-actors/tandem/fault"
 	_ "github.com/tandem-actors/tandem/identity"
-	_ "github.com/tandem-actors/tandem/journal"
+	_ "github.com/tandem-actors/tandem/internal/journal"
 	_ "github.com/tandem-actors/tandem/telemetry"
 	_ "github.com/tandem-actors/tandem/transport"
 	_ "github.com/tandem-actors/tandem/worker"

@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestWithoutRepeated_dropsOnlyFailuresThatTheirOwnerHasRepeated(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A farm has nodes with one worker each, whose jobs take a second, and a node for clients. Its time is virtual.

@@ -17,10 +17,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A manager takes runs from the queue of the registrars in exchanges, one at a time. Each exchange also carries the

@@ -8,8 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // The end lets the next run of the group begin. The actor's node proves that the handler is gone, so no other must answer.

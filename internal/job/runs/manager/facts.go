@@ -10,8 +10,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // An answer is what the manager has heard of the work of an attempt.

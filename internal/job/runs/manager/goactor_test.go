@@ -10,9 +10,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/simcluster"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // withoutSlots makes the manager treat its actor like one on a node of release 0.5.0.

@@ -2,7 +2,7 @@ package manager
 
 import (
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // This file answers the questions of registrars about the runs of a manager.

@@ -15,8 +15,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/simcluster"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // withLogs starts a node that has the actor math, and logs in dir.

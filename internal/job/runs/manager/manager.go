@@ -21,9 +21,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs/notes"
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/job/runs/succession"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/process/memlimit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // keepEnded is how long a run is kept after its end.

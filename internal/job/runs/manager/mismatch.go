@@ -11,9 +11,9 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // This file returns a run whose worker says that it does not fit the code there. A pool does not know when a function

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // maxExcerpt is how many bytes of frames an excerpt has at most.

@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // peek returns the excerpt of a run that follows frame number after, and its text.

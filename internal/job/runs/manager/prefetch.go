@@ -9,8 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/process"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // prefetchWindow is roughly for how long the prefetched runs of a reserver keep its workers busy: it prefetches as many

@@ -16,8 +16,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/process"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A backlog is a dispatcher with runs that sleep. It gives each out once, and takes 4 ms to answer.

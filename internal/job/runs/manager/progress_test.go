@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // progress reports progress as the pool of run does.

@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 var largeFill = job.Spec{Endpoint: "fill", Arg: []byte(strconv.Itoa(journal.MaxRecordResult)), Unattended: runs.Forever}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/trust/provenance"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A file has the line magic, and then frames. A frame has the length and the checksum of its body, in four bytes each,

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/trust/provenance"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // sample returns the start of a file with one note, and a further note.

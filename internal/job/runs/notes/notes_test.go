@@ -15,8 +15,8 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/trust/provenance"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func dirAt(path string) *Dir { return In(Config{Path: path}, slog.New(slog.DiscardHandler)) }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/trust/provenance"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // settle tells the store what became of the runs of p, an earlier instance of the node. It relies on p's notes: the

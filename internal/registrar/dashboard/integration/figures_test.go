@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 var manyRuns = flag.Int("runs", 18_000, "how many runs the batch of TestLongRoutes has")

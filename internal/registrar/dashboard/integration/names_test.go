@@ -9,9 +9,9 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestPage_showsAndFindsKeysAsPeopleWroteThem(t *testing.T) {

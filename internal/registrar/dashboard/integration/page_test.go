@@ -15,10 +15,10 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Who opens the page finds the actor, cancels it with a reason, and sees who did
@@ -261,7 +261,7 @@ func TestPage_isForBrowsers(t *testing.T) {
 // How a process ended that ignored all but the last is on the page.
 func TestPage_tellsWhatItTookToEndAProcess(t *testing.T) {
 	t.Parallel()
-	file, err := os.Open("../../../../journal/testdata/frozen-process.jsonl")
+	file, err := os.Open("../../../journal/testdata/frozen-process.jsonl")
 	if err != nil {
 		t.Fatal(err)
 	}

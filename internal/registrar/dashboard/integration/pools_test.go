@@ -10,8 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/pool"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Who looks at the page sees how many workers are busy, and what it took to end one

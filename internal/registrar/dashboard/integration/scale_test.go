@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Each page is complete and small with 100,000 runs and 200 nodes, also while ten tabs are open. The log says how long

@@ -27,7 +27,7 @@ function subject(x) {
   return [!isWhole && 'work at ', name(who(actor))];
 }
 
-// callers returns the ids in x that stand for requests, runs or other callers, by the rule of journal/text.go.
+// callers returns the ids in x that stand for requests, runs or other callers, by the rule of internal/journal/text.go.
 function callers(x) {
   const all = x.path ?? [];
   const ids = new Set(all.filter((s) => s.told).map((s) => s.actor.uuid));

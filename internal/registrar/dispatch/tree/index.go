@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // A Root is a run or a job, as the ancestor of the runs of one owner. Clients name it, so it gives no power over

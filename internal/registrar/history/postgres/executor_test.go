@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestLongExecutor_P10LeavesNothingAtAPooler(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func FuzzRow_canBeWrittenAgain(f *testing.F) {

@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func TestHolders_P4_preferAStartedRunToAClaim(t *testing.T) {

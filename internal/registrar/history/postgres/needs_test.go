@@ -7,10 +7,10 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // withResult returns a run that has succeeded, and a piece of a large result for it.

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // loadRelease fills a schema as if release 0.4.0 had just written it there.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 func failedCall() *store.Entry {

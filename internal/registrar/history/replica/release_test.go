@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // Registrars of releases have written these files. Never change them.

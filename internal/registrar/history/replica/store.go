@@ -10,9 +10,9 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/trust/serverlist"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Config configures a [Store]. It needs Bus, Self and Group.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // Release 0.6.0 never removes a note whose kind it does not know, does not list it, and drops its Expiry. So failed calls

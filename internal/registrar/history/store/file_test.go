@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 var writeSample = flag.Bool("write-sample", false, "write testdata/format1.db.gz; a new format gets a new file instead")

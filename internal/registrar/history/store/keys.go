@@ -3,7 +3,7 @@ package store
 import (
 	"bytes"
 
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // This file finds the holders of idempotency keys.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // put merges next into the file, and reports whether anything changed. Pinned entries, such as open runs, do not age,

@@ -5,7 +5,7 @@ import (
 	"cmp"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // SortKey returns what gives e its position in lists. It begins with a time, whatever id a client has chosen.

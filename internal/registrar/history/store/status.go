@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
-	"github.com/tandem-actors/tandem/journal"
 )
 
 // A Status describes a store.

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 var nodeA, nodeB = identity.NodeID{Name: "a", UUID: identity.UUID{1}}, identity.NodeID{Name: "b", UUID: identity.UUID{2}}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // The file counts what each owner uses. An entry has a slot in the bucket slots, and its body has another. The slots of

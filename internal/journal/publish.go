@@ -12,11 +12,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/fairbox"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/journal/internal/outbox"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/link/oversize"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
-	"github.com/tandem-actors/tandem/journal/internal/outbox"
 )
 
 // Interval is the shortest time between two batches of a node.

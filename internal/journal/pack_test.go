@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/journal/internal/blocks"
+	"github.com/tandem-actors/tandem/internal/journal/internal/blocks"
 )
 
 func TestRing_packingLosesNothing(t *testing.T) {

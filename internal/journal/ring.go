@@ -3,7 +3,7 @@ package journal
 import (
 	"sync"
 
-	"github.com/tandem-actors/tandem/journal/internal/blocks"
+	"github.com/tandem-actors/tandem/internal/journal/internal/blocks"
 )
 
 // A Ring keeps the newest of the values that were added. It numbers them from 1. Routine values are stored

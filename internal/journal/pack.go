@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/journal/internal/blocks"
+	"github.com/tandem-actors/tandem/internal/journal/internal/blocks"
 )
 
 // pack compresses the full blocks that have not been used since the last call. It holds the lock for one

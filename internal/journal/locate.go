@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/journal/internal/hints"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
-	"github.com/tandem-actors/tandem/journal/internal/hints"
 )
 
 // A Target is running work that can be canceled. If only Actor is set, it is that actor. If Context is set,
