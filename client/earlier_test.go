@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
@@ -50,7 +51,7 @@ func (w *world) askAsEarlier(t *testing.T, r runapi.Request) string {
 	r.Owner = "web"
 	r.Actor, r.Endpoint = "jobs", string(echo)
 	ask := cluster.Func[runapi.Request, runapi.Answer](calls.BackendEndpoint)
-	a := must(ask.Call(testkit.Soon(t), w.Node().Service(w.Node().ID().Node, "run requests"), r))(t)
+	a := must(ask.Call(testkit.Soon(t), w.Node().Internal(door.Key{}).Service(w.Node().ID().Node, "run requests"), r))(t)
 	if a.Failure != nil {
 		t.Fatal(a.Failure.Text)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/nodebackend"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -144,7 +145,7 @@ func TestNames_M9_aCancelOfARunningRunNamesNoLoginWithoutProof(t *testing.T) {
 	alice, machine := w.client(t, "alice").Named("jobs"), w.machine(t, "alice")
 	atManager := func(n *cluster.Node, name string) func(journal.Run) error {
 		return func(run journal.Run) error {
-			return errOf(runs.CancelRun.Call(n.As(ctx, name, identity.New()), n.Service(run.Node, runs.Service), runs.Cancellation{ID: run.ID}))
+			return errOf(runs.CancelRun.Call(n.Internal(door.Key{}).As(ctx, name, identity.New()), n.Internal(door.Key{}).Service(run.Node, runs.Service), runs.Cancellation{ID: run.ID}))
 		}
 	}
 	atWork := func(n *cluster.Node, ctx context.Context, cause error) func(journal.Run) error {
@@ -160,7 +161,7 @@ func TestNames_M9_aCancelOfARunningRunNamesNoLoginWithoutProof(t *testing.T) {
 		{atManager(w.Node(), "alice"), "alice"},
 		{atWork(machine, cluster.OnBehalfOf(ctx, "vera"), nil), "unverified:alice/vera"},
 		{atWork(machine, ctx, invented), "unverified:alice"},
-		{atWork(w.Node(), w.Node().As(ctx, "alice", identity.New()), nil), "alice"},
+		{atWork(w.Node(), w.Node().Internal(door.Key{}).As(ctx, "alice", identity.New()), nil), "alice"},
 	} {
 		key := fmt.Sprint("run", i)
 		hers := must(hang.Queue(ctx, alice, key, options{}))(t)
@@ -198,7 +199,7 @@ func TestNames_Q39AMachinePassesOnTheCancellerOfItsJob(t *testing.T) {
 	root := must(double.Queue(ctx, alice.Named("parent"), 1, options{}))(t)
 	ids := []string{testkit.Receive(t, "the waiting run", children), testkit.Receive(t, "the running run", children)}
 	testkit.Receive(t, "its handler", w.hanging("child1"))
-	must(runs.Client{Node: w.Node()}.Cancel(w.Node().As(ctx, "bob", identity.New()), runOf(t, w.Node(), root.ID()), ""))(t)
+	must(runs.Client{Node: w.Node()}.Cancel(w.Node().Internal(door.Key{}).As(ctx, "bob", identity.New()), runOf(t, w.Node(), root.ID()), ""))(t)
 	w.wantCanceller(t, root.ID(), "bob")
 	for _, id := range ids {
 		call := tied.Call{Run: runOf(t, machine, id), Job: running}
@@ -224,13 +225,13 @@ func TestNames_M9_nodesRefuseTheNameOfALoginFromAMachine(t *testing.T) {
 	must(cluster.Program("").Call(ctx, alice.Named("private"), cluster.Command{}))(t)
 
 	other := w.machine(t, "other")
-	asAlice := func() context.Context { return other.As(ctx, "alice", identity.New()) }
+	asAlice := func() context.Context { return other.Internal(door.Key{}).As(ctx, "alice", identity.New()) }
 	call := func() error {
 		return errOf(job.ExecOf(job.DefaultEndpoint).Open(asAlice(), must(other.Find(ctx, "private"))(t), job.ExecArgs{},
 			func(context.Context, *cluster.Parent[[]byte, job.Output, job.Exit], cluster.None) error { return nil }))
 	}
 	wantLine(t, call(), "alice")
-	atServer := other.Service(w.Node().ID().Node, runs.Service)
+	atServer := other.Internal(door.Key{}).Service(w.Node().ID().Node, runs.Service)
 	request := runs.StartRequest{ID: identity.New(), Actor: must(other.Find(ctx, "jobs"))(t).ID(), Spec: job.Spec{Endpoint: string(double), Arg: []byte("1"), Unattended: runs.Forever}}
 	for _, err := range []error{errOf(runs.StartRun.Call(asAlice(), atServer, request)), errOf(runs.QueueRun.Call(asAlice(), atServer, request))} {
 		wantIs(t, queue.FromNode(err), cluster.ErrDenied)

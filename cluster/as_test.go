@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // Who does the work of others is seen under the name that it takes, in calls and
@@ -28,7 +29,7 @@ func TestAs_isWhomOthersSee(t *testing.T) {
 			ended <- context.Cause(ctx)
 			return 0, ctx.Err()
 		}))
-		as := b.As(w.ctx(), "gateway/1", identity.New())
+		as := b.Internal(door.Key{}).As(w.ctx(), "gateway/1", identity.New())
 		me, ok := cluster.Self(as)
 		_, err := wait.Open(as, w.find(b, "waiter"), 1, func(context.Context, *cluster.Parent[int, int, int], int) error {
 			return errors.New("client disconnected")

@@ -58,9 +58,7 @@
 // # Replacing nodes
 //
 // [Node.Drain], before Close, lets running work end by itself while new work goes to other nodes.
-// Callers that use [Node.Spread] do not notice. So a cluster can be upgraded node by node: each
-// release works with the one before it and the one after it. If two nodes are further apart,
-// opening anything between them fails with a [*fault.Incompatible].
+// Callers that use [Node.Spread] do not notice. So a program can be updated node by node.
 //
 // # Concurrency
 //
@@ -72,11 +70,4 @@
 // After [Node.Close], nothing that the node started is still running, with two exceptions: tasks
 // that ignore their cancel, which the error of Close names, and connections to other members that
 // take longer to end than CancelGrace, which the log names.
-//
-// # Deprecated names
-//
-// Some names serve only the gateways, pools and commands that come with Tandem. They keep working in later releases, but
-// other programs can ignore them: OnWaiting, ReportFailure, Waiting, and the [Node] methods AddKind, As, BeginRequest,
-// DrainActor, Expects, FindHolder, Journal, ListWaiting, Locate, LocateOwner, Names, Offer, Service, Starting, StopOwner
-// and Waiting.
 package cluster

@@ -139,5 +139,5 @@ func (d nodeDoor) AttachBackends(newBackend func(mayWait context.Context, isForM
 	mayWait, refuseWaiting := context.WithCancel(context.Background())
 	n.engine.OnDrain(refuseWaiting)
 	forOthers := nodeBackend{n, new(newBackend(mayWait, d.HasKeys()))}
-	return n.Offer(backendService, askBackend.Serve(forOthers.serve).WithCancelGrace(runapi.CancelGrace))
+	return d.Offer(backendService, askBackend.Serve(forOthers.serve).WithCancelGrace(runapi.CancelGrace))
 }

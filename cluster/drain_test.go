@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -288,7 +289,7 @@ func TestDrain_isOneEvent(t *testing.T) {
 			})
 		}
 		w.await("the end of the drains", &drains)
-		events := slices.DeleteFunc(n.Journal().Events(), func(e journal.Event) bool { return e.Kind != journal.NodeDraining })
+		events := slices.DeleteFunc(n.Internal(door.Key{}).Journal().Events(), func(e journal.Event) bool { return e.Kind != journal.NodeDraining })
 		if len(events) != 1 {
 			w.Errorf("the journal says %d times that the node drains: %+v", len(events), events)
 		}

@@ -123,9 +123,8 @@ func (p *Portal) current(ctx context.Context, find finder[identity.ActorID]) (id
 // FindHolder returns a live actor of that name, for a cancel. If no actor has the name, it returns what holds it, such
 // as an entity that still starts, or a singleton without an actor. That portal takes no calls. The name of an entity
 // stands for that of the caller's owner, if each owner has its own keys.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (n *Node) FindHolder(ctx context.Context, name string) (*Portal, error) {
+func (d nodeDoor) FindHolder(ctx context.Context, name string) (*Portal, error) {
+	n := d.node
 	p, err := n.findWith(ctx, name, n.engine.Registry.Find)
 	if errors.Is(err, ErrNotFound) {
 		return n.unlisted(ctx, name, err)
@@ -156,14 +155,12 @@ func (n *Node) unlisted(ctx context.Context, name string, missing error) (*Porta
 // AddKind lets the node run entities of a kind, as if that were in [Config.Kinds]; other nodes cannot start it in their
 // nurseries. remove starts no more of them, and ends each when its calls have finished. It waits for that until ctx is
 // done. A kind of the same name may be added as soon as remove has been called.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (n *Node) AddKind(ctx context.Context, kind Kind) (remove func(ctx context.Context) error, err error) {
+func (d nodeDoor) AddKind(ctx context.Context, kind Kind) (remove func(ctx context.Context) error, err error) {
 	if err := checkKinds([]Kind{kind}); err != nil {
 		return nil, err
 	}
 	kind.isUniform = true // It is that of a pool, whose workers all run the same command.
-	return n.addKind(ctx, kind, nil)
+	return d.node.addKind(ctx, kind, nil)
 }
 
 // addKind lets the node run entities of a kind until remove is called, and gives their host the further endpoints in
@@ -171,7 +168,7 @@ func (n *Node) AddKind(ctx context.Context, kind Kind) (remove func(ctx context.
 func (n *Node) addKind(ctx context.Context, kind Kind, more []Endpoint) (remove func(ctx context.Context) error, err error) {
 	remove, err = n.router.Host.Add(ctx, entity.Kind{
 		Name: kind.Name, Idle: kind.Idle, Max: kind.Max, PerOwner: kind.PerOwner, Allow: kind.Allow, Admit: kind.Admit,
-		Rebalance: kind.Rebalance && !kind.Pinned, MaxEnding: kind.MaxEnding, IsUniform: kind.isUniform,
+		Rebalance: kind.Rebalance, MaxEnding: kind.MaxEnding, IsUniform: kind.isUniform,
 		Serve: func(ctx context.Context, own *nurseries.Scope, arg []byte) ([]driver.Endpoint, error) {
 			endpoints, err := kind.withEncoded(arg).serve(ctx, &Nursery{scope: own, node: n})
 			return n.served(endpoints), err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
@@ -29,7 +30,7 @@ func TestCancel_asksTheVotersOnceForAMissingEntity(t *testing.T) {
 		n := w.node("a")
 		for way, cancel := range map[string]func() error{
 			"CancelAll":  func() error { _, err := n.CancelAll(w.ctx(), name, nil); return err },
-			"FindHolder": func() error { _, err := n.FindHolder(w.ctx(), name); return err },
+			"FindHolder": func() error { _, err := n.Internal(door.Key{}).FindHolder(w.ctx(), name); return err },
 			"Cancel":     func() error { return n.Entity("lamp", "a").Cancel(w.ctx(), nil) },
 		} {
 			testkit.WithSlack(w, func(slack time.Duration) error { // The voter has only a few seconds.

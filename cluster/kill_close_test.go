@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // A stallingContext delays the goroutine that cancels one of its children, just after that child is done. A busy
@@ -35,7 +36,7 @@ func TestCancelID_isAnsweredByANodeThatClosesBecauseOfIt(t *testing.T) {
 		a, b := w.node("a"), w.with(cluster.Config{Name: "b", Heartbeat: testTimeout / 4, LinkTimeout: testTimeout})
 		w.spawn(a, "idle") // Then the registrar knows the node.
 		id, parent := identity.New(), &stallingContext{Context: w.ctx()}
-		ctx, end, err := a.BeginRequest(parent, "ann", id)
+		ctx, end, err := a.Internal(door.Key{}).BeginRequest(parent, "ann", id)
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -62,7 +63,7 @@ func TestCancelID_saysThatAnUnansweredCancelMayHaveArrived(t *testing.T) {
 		a, b := w.node("a"), w.node("b")
 		w.spawn(a, "idle")
 		id, parent := identity.New(), &stallingContext{Context: w.ctx()}
-		ctx, end, err := a.BeginRequest(parent, "ann", id)
+		ctx, end, err := a.Internal(door.Key{}).BeginRequest(parent, "ann", id)
 		if err != nil {
 			w.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
@@ -111,11 +112,11 @@ func TestCancelID_reachesARequestThatHasNoContext(t *testing.T) {
 		b := w.node("b")
 		id := identity.New()
 		w.spawn(a, "idle") // Then the registrar knows the node.
-		ctx, end, err := a.BeginRequest(w.ctx(), "ann", id)
+		ctx, end, err := a.Internal(door.Key{}).BeginRequest(w.ctx(), "ann", id)
 		if err != nil {
 			w.Fatal(err)
 		}
-		if _, _, err := a.BeginRequest(w.ctx(), "bob", id); !errors.Is(err, cluster.ErrMisuse) {
+		if _, _, err := a.Internal(door.Key{}).BeginRequest(w.ctx(), "bob", id); !errors.Is(err, cluster.ErrMisuse) {
 			w.Errorf("a second request with that id: %v", err)
 		}
 		if canceled, err := b.CancelID(w.ctx(), id.String(), errOwn); err != nil || !canceled[0].IsRequest() {
@@ -236,7 +237,7 @@ func TestSpread_findsTheActorThatHasTheEndpoint(t *testing.T) {
 			}
 		}
 		wants("without an actor", cluster.ErrNotFound, false)
-		done, err := late.Starting(t.Context(), "worker")
+		done, err := late.Internal(door.Key{}).Starting(t.Context(), "worker")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -215,7 +216,7 @@ func TestHostile_H17_longNames(t *testing.T) {
 		p := w.find(b, "actor")
 		_, err := stream.Open(w.ctx(), p, 0, func(ctx context.Context, c *parent, _ int) error {
 			_, endpoint := cluster.Func[int, int](long).Call(ctx, p, 1)
-			as := b.As(ctx, long, identity.New())
+			as := b.Internal(door.Key{}).As(ctx, long, identity.New())
 			_, caller := double.Call(as, p, 1)
 			canceller := p.Cancel(as, nil)
 			if !errors.Is(endpoint, cluster.ErrNoEndpoint) || !errors.Is(caller, cluster.ErrMisuse) || !errors.Is(canceller, cluster.ErrMisuse) {

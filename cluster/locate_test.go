@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
@@ -36,7 +37,7 @@ func TestCancelID_endsOneContext(t *testing.T) {
 			}))
 			w.reporting(func(r *reporter) {
 				open := func(within func(ctx context.Context, c *parent) error) error {
-					_, err := stream.Open(b.As(w.ctx(), "client", identity.New()), w.find(b, "worker"), 0, func(ctx context.Context, c *parent, _ int) error {
+					_, err := stream.Open(b.Internal(door.Key{}).As(w.ctx(), "client", identity.New()), w.find(b, "worker"), 0, func(ctx context.Context, c *parent, _ int) error {
 						return within(ctx, c)
 					})
 					return err
@@ -45,7 +46,7 @@ func TestCancelID_endsOneContext(t *testing.T) {
 					var id identity.UUID
 					err := open(func(ctx context.Context, c *parent) error {
 						id = c.ContextID()
-						canceled, err := operator.CancelID(operator.As(w.ctx(), "ann", identity.New()), journal.Short(id), errors.New("too expensive"))
+						canceled, err := operator.CancelID(operator.Internal(door.Key{}).As(w.ctx(), "ann", identity.New()), journal.Short(id), errors.New("too expensive"))
 						if err != nil || len(canceled) != 1 || canceled[0].Context != id {
 							w.Errorf("canceled %v, %v", canceled, err)
 						}
@@ -97,7 +98,7 @@ func TestCancelID_onlyTheFirstSucceeds(t *testing.T) {
 		}))
 		request := identity.New()
 		go func() {
-			_, err := cluster.Func[int, int]("wait").Call(b.As(w.ctx(), "gateway/1", request), w.find(b, "worker"), 0)
+			_, err := cluster.Func[int, int]("wait").Call(b.Internal(door.Key{}).As(w.ctx(), "gateway/1", request), w.find(b, "worker"), 0)
 			ended <- err
 		}()
 		within(w, "the call", running)
@@ -129,7 +130,7 @@ func TestCancelID_endsAllOfARequest(t *testing.T) {
 			return 0, ctx.Err()
 		}))
 		request := identity.New()
-		p, ctx := w.find(b, "worker"), b.As(w.ctx(), "gateway/1", request)
+		p, ctx := w.find(b, "worker"), b.Internal(door.Key{}).As(w.ctx(), "gateway/1", request)
 		for range many {
 			go func() {
 				_, err := cluster.Func[int, int]("wait").Call(ctx, p, 0)
@@ -166,7 +167,7 @@ func TestCancelID_takesActorsAndRequests(t *testing.T) {
 		request := identity.New()
 		for _, id := range []identity.UUID{request, worker.ID().UUID} {
 			ended := make(chan error, 1)
-			go func() { ended <- call(b.As(w.ctx(), "gateway/1", request)) }()
+			go func() { ended <- call(b.Internal(door.Key{}).As(w.ctx(), "gateway/1", request)) }()
 			within(w, "the call", running)
 			if _, err := b.CancelID(w.ctx(), id.String()[:8], nil); !errors.Is(err, cluster.ErrNotFound) { // Whatever began in the same minute has these digits.
 				w.Errorf("canceled by the first digits: %v", err)
@@ -204,15 +205,15 @@ func TestLocate_describesOnlyTheWorkThatItFinds(t *testing.T) {
 		requests := map[string]identity.UUID{"ann": identity.New(), "bob": identity.New(), "eve": identity.New()}
 		for owner, id := range requests {
 			go func() {
-				_, err := wait.Call(b.As(w.ctx(), owner, id), worker, 0)
+				_, err := wait.Call(b.Internal(door.Key{}).As(w.ctx(), owner, id), worker, 0)
 				ended <- err
 			}()
 			within(w, "a call", running)
 		}
-		if found, err := b.Locate(w.ctx(), journal.Short(requests["ann"])); err != nil || len(found) != 1 {
+		if found, err := b.Internal(door.Key{}).Locate(w.ctx(), journal.Short(requests["ann"])); err != nil || len(found) != 1 {
 			w.Errorf("the search for an id finds %v, %v", found, err)
 		}
-		if found, err := b.LocateOwner(w.ctx(), "bob"); err != nil || len(found.Targets) != 1 {
+		if found, err := b.Internal(door.Key{}).LocateOwner(w.ctx(), "bob"); err != nil || len(found.Targets) != 1 {
 			w.Errorf("the search for an owner finds %v, %v", found, err)
 		}
 		close(release)
@@ -223,7 +224,7 @@ func TestLocate_describesOnlyTheWorkThatItFinds(t *testing.T) {
 		}
 		synctest.Wait()
 		var described []string
-		for _, e := range a.Journal().Events() {
+		for _, e := range a.Internal(door.Key{}).Journal().Events() {
 			if e.Kind == journal.ContextEnded {
 				described = append(described, e.Peer.Name)
 			}
@@ -253,10 +254,10 @@ func TestCancelID_reachesMoreContextsThanAnAnswerHolds(t *testing.T) {
 		worker, request := w.find(b, "worker"), identity.New()
 		var callers sync.WaitGroup
 		for range calls {
-			callers.Go(func() { _, _ = wait.Call(b.As(w.ctx(), "ann", request), worker, 0) })
+			callers.Go(func() { _, _ = wait.Call(b.Internal(door.Key{}).As(w.ctx(), "ann", request), worker, 0) })
 			within(w, "a call", running)
 		}
-		if found, err := b.LocateOwner(w.ctx(), "ann"); err != nil || !found.More {
+		if found, err := b.Internal(door.Key{}).LocateOwner(w.ctx(), "ann"); err != nil || !found.More {
 			w.Errorf("the search for the owner finds %d contexts, and no more: %v", len(found.Targets), err)
 		}
 		targets, err := b.CancelID(w.ctx(), request.String(), errOwn)

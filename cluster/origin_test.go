@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -62,7 +63,7 @@ func TestCancel_endOfAChainReadsWhoAskedFirst(t *testing.T) {
 			var log testkit.Log
 			spans := tracetest.NewInMemoryExporter()
 			first, last := spawnSeries(w, cluster.Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))})
-			ctx, stop := context.WithCancelCause(root.As(w.ctx(), "ann", identity.New()))
+			ctx, stop := context.WithCancelCause(root.Internal(door.Key{}).As(w.ctx(), "ann", identity.New()))
 			expensive := errors.New("too expensive")
 			begun := make(chan error, 1)
 			go func() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // The owner has more calls than fit into one answer of a registrar, and a request that waits. The work of other
@@ -33,7 +34,7 @@ func TestStopOwner_endsAllOfItsWork(t *testing.T) {
 		defer wg.Wait()
 		defer stop()
 		start := func(name string, f cluster.Func[int, int], p *cluster.Portal) {
-			wg.Go(func() { _, _ = f.Call(b.As(ctx, name, identity.New()), p, 0) })
+			wg.Go(func() { _, _ = f.Call(b.Internal(door.Key{}).As(ctx, name, identity.New()), p, 0) })
 			within(w, "a call runs", running)
 		}
 		for i := range calls {
@@ -41,13 +42,13 @@ func TestStopOwner_endsAllOfItsWork(t *testing.T) {
 		}
 		start("anne", hold, worker)
 		start("bob/ann", relay, w.find(b, "ann"))
-		waiting, end, err := b.BeginRequest(ctx, "ann", identity.New())
+		waiting, end, err := b.Internal(door.Key{}).BeginRequest(ctx, "ann", identity.New())
 		if err != nil {
 			w.Fatal(err)
 		}
 		defer context.AfterFunc(waiting, end)()
 
-		stopped, err := operator.StopOwner(w.ctx(), "ann", errors.New("revoked"))
+		stopped, err := operator.Internal(door.Key{}).StopOwner(w.ctx(), "ann", errors.New("revoked"))
 		if err != nil || len(stopped) != calls+1 || len(ends) != calls || waiting.Err() == nil {
 			w.Fatalf("stopped %d, of which %d have ended; the request: %v; %v", len(stopped), len(ends), waiting.Err(), err)
 		}
@@ -56,10 +57,10 @@ func TestStopOwner_endsAllOfItsWork(t *testing.T) {
 				w.Fatalf("a call reads %v", err)
 			}
 		}
-		if stopped, err := operator.StopOwner(w.ctx(), "ann", nil); len(stopped) > 0 || err != nil {
+		if stopped, err := operator.Internal(door.Key{}).StopOwner(w.ctx(), "ann", nil); len(stopped) > 0 || err != nil {
 			w.Errorf("once more: %v, %v", stopped, err)
 		}
-		if _, err := operator.StopOwner(w.ctx(), "", nil); !errors.Is(err, cluster.ErrMisuse) {
+		if _, err := operator.Internal(door.Key{}).StopOwner(w.ctx(), "", nil); !errors.Is(err, cluster.ErrMisuse) {
 			w.Errorf("without an owner: %v", err)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -120,7 +121,7 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 	}
 	a := runapi.Outage(false, "no node takes the requests of Go programs about runs: start a server with tandem server, or upgrade the servers")
 	for _, node := range nodes {
-		p := n.Service(node, backendService)
+		p := n.Internal(door.Key{}).Service(node, backendService)
 		if r.Op == runapi.Call {
 			p = p.WithCancelGrace(runapi.CancelGrace)
 		}
@@ -193,7 +194,7 @@ func (n nodeBackend) candidates(ctx context.Context) ([]identity.NodeID, error) 
 	}
 	ctx, stop := context.WithTimeout(ctx, backendSearchTimeout)
 	defer stop()
-	list, err := n.Journal().FindRuns(ctx, journal.RunQuery{Limit: 1})
+	list, err := n.engine.Observer.Journal.FindRuns(ctx, journal.RunQuery{Limit: 1})
 	if err != nil || len(list.Keepers) == 0 {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/engine"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
@@ -55,7 +56,7 @@ func (r *runRequest) isFor(ctx context.Context, name string) bool {
 	if route == nil || !route.IsEntity || lease.KindOf(name) != route.Kind {
 		return name == r.Actor
 	}
-	return name == n.router.Own(n.As(ctx, r.Owner, identity.New()), route).Name
+	return name == n.router.Own(n.Internal(door.Key{}).As(ctx, r.Owner, identity.New()), route).Name
 }
 
 // isQueued reports whether the run of r is known to be in the queue.

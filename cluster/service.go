@@ -11,19 +11,15 @@ import (
 // report on its work. Unlike an actor, a service is not registered, so gateways and commands cannot
 // call it by its name. It cannot be canceled, and it still answers while the node drains or is full.
 // It ends when the node closes. A node has at most one service of a name.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (n *Node) Offer(name string, endpoints ...Endpoint) error {
-	if err := n.engine.Provide(name, plain(endpoints)); err != nil {
+func (d nodeDoor) Offer(name string, endpoints ...Endpoint) error {
+	if err := d.node.engine.Provide(name, plain(endpoints)); err != nil {
 		return fmt.Errorf("offer %q: %w", name, err)
 	}
 	return nil
 }
 
-// Service returns a handle on the service of that name on a node, see [Node.Offer]. If the node has
+// Service returns a handle on the service of that name on a node, see [nodeDoor.Offer]. If the node has
 // no such service, calls fail with [ErrNotFound].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (n *Node) Service(node identity.NodeID, name string) *Portal {
-	return n.Portal(engine.ServiceID(node, name))
+func (d nodeDoor) Service(node identity.NodeID, name string) *Portal {
+	return d.node.Portal(engine.ServiceID(node, name))
 }

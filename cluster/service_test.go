@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
@@ -16,14 +17,14 @@ func TestOffer_aServiceBelongsToItsNode(t *testing.T) {
 		a := c.Start(cluster.Config{Name: "a", MaxTasks: 1})
 		b := c.Node("b")
 		ctx := t.Context()
-		p := b.Service(a.ID().Node, "desk")
+		p := b.Internal(door.Key{}).Service(a.ID().Node, "desk")
 		if _, err := ask.Call(ctx, p, 1); !errors.Is(err, cluster.ErrNotFound) {
 			t.Errorf("before it is offered: %v", err)
 		}
-		if err := a.Offer("desk", ask.Serve(func(_ context.Context, n int) (int, error) { return n + 1, nil })); err != nil {
+		if err := a.Internal(door.Key{}).Offer("desk", ask.Serve(func(_ context.Context, n int) (int, error) { return n + 1, nil })); err != nil {
 			t.Fatal(err)
 		}
-		if err := a.Offer("desk"); !errors.Is(err, cluster.ErrMisuse) {
+		if err := a.Internal(door.Key{}).Offer("desk"); !errors.Is(err, cluster.ErrMisuse) {
 			t.Errorf("offered twice: %v", err)
 		}
 		if _, err := b.Find(ctx, "desk"); !errors.Is(err, cluster.ErrNotFound) {
@@ -59,11 +60,11 @@ func TestOffer_aLocalCallOfAServiceIsNoJob(t *testing.T) {
 			running = n.RunningJobs()
 			return 0, nil
 		})
-		if err := n.Offer("desk", look); err != nil {
+		if err := n.Internal(door.Key{}).Offer("desk", look); err != nil {
 			t.Fatal(err)
 		}
 		actor, err := n.Spawn(ctx, "actor", ask.Serve(func(ctx context.Context, i int) (int, error) {
-			return ask.Call(ctx, n.Service(n.ID().Node, "desk"), i)
+			return ask.Call(ctx, n.Internal(door.Key{}).Service(n.ID().Node, "desk"), i)
 		}))
 		if err == nil {
 			_, err = ask.Call(ctx, actor, 1)

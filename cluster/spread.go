@@ -130,7 +130,7 @@ type search struct {
 	isWanted bool  // The ctx names the endpoints of which the job needs one.
 	failure  error // The refusal of the first actor.
 	unfit    error // The first refusal for a missing endpoint, or ErrAvoided. It is used if failure is nil.
-	notified bool  // The function of [OnWaiting] has been called.
+	notified bool  // The function of [work.OnWaiting] has been called.
 	drains   int   // How often all actors were draining.
 
 	retries   int       // How often all actors seemed to have ended since the job last waited.

@@ -20,7 +20,7 @@ const keepName = time.Minute
 // spreadState is the state that all calls of [Node.Spread] on a node share.
 type spreadState struct {
 	running sync.WaitGroup // The goroutines of subscriptions and watches.
-	listed  sync.Map       // Its keys are the *work.Item of [Node.ListWaiting].
+	listed  sync.Map       // Its keys are the *work.Item of [nodeDoor.ListWaiting].
 
 	mu     sync.Mutex // Guards what follows, and the users and leftAt of each dispatch.
 	names  map[string]*dispatch

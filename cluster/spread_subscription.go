@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
@@ -39,7 +40,7 @@ func (d *dispatch) open(o spread.Order) bool {
 
 // as returns a ctx for contexts that pools attribute to the caller.
 func (d *dispatch) as(c spread.Caller) context.Context {
-	return d.node.As(context.Background(), cmp.Or(c.Owner, "/"), c.ID) // A name must not be empty.
+	return d.node.Internal(door.Key{}).As(context.Background(), cmp.Or(c.Owner, "/"), c.ID) // A name must not be empty.
 }
 
 // revoke carries out the order Revoke.

@@ -18,9 +18,8 @@ var ErrStarting = errors.New("it is still starting")
 // called. It is for actors that need time before they can be spawned, such as a pool whose workers load
 // a model. Meanwhile the registry has an entry with the name "starting:NAME", and errors of [Node.Spread]
 // match [ErrStarting].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (n *Node) Starting(ctx context.Context, name string) (done func(), err error) {
+func (d nodeDoor) Starting(ctx context.Context, name string) (done func(), err error) {
+	n := d.node
 	id := identity.ActorID{Name: startingName(name), UUID: identity.New(), Node: n.ID().Node}
 	if err := n.engine.Registry.Register(ctx, id, nil); err != nil {
 		return nil, fmt.Errorf("say that %q starts: %w", name, err)
@@ -30,16 +29,14 @@ func (n *Node) Starting(ctx context.Context, name string) (done func(), err erro
 
 // Expects reports whether an actor of that name has gone with its node within the last minute, and so may be restarting.
 // For the name of an entity, it is about the nodes that have its kind.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (n *Node) Expects(ctx context.Context, name string) (bool, error) {
+func (d nodeDoor) Expects(ctx context.Context, name string) (bool, error) {
 	if route := entity.Parse(name); route != nil {
 		name = entity.HostName(route.Kind)
 	}
-	return n.engine.Registry.Expects(ctx, name)
+	return d.node.engine.Registry.Expects(ctx, name)
 }
 
-// startingName returns the name of the entry for [Node.Starting]. A very long name is cut.
+// startingName returns the name of the entry for [nodeDoor.Starting]. A very long name is cut.
 func startingName(name string) string {
 	full := []rune("starting:" + name)
 	for len(string(full)) > identity.MaxName {
@@ -48,7 +45,7 @@ func startingName(name string) string {
 	return string(full)
 }
 
-// isStarting reports whether a node has called [Node.Starting] for that name.
+// isStarting reports whether a node has called [nodeDoor.Starting] for that name.
 func (n *Node) isStarting(ctx context.Context, name string) bool {
 	_, err := n.engine.Registry.Query(ctx, startingName(name))
 	return err == nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
@@ -99,7 +100,7 @@ func TestWait_isNoWork(t *testing.T) {
 		if err := far.Wait(w.ctx()); !errors.Is(err, cluster.ErrBusy) {
 			w.Errorf("a waiter beyond the limit: %v", err)
 		}
-		if err := errors.Join(host.DrainActor(w.ctx(), near.ID()), watcher.Drain(w.ctx()), host.Drain(w.ctx()), host.Close()); err != nil {
+		if err := errors.Join(host.Internal(door.Key{}).DrainActor(w.ctx(), near.ID()), watcher.Drain(w.ctx()), host.Drain(w.ctx()), host.Close()); err != nil {
 			w.Fatal(err)
 		}
 		for _, end := range ends {

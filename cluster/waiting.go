@@ -13,31 +13,18 @@ import (
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
-// Waiting says how jobs of one name wait, see [Node.Waiting].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-type Waiting struct {
-	Name    string // Of the actors that they wait for.
-	Jobs    int    // How many wait on this node.
-	Ahead   int    // How many jobs came before the oldest of them.
-	Busy    int    // How many workers were busy when the oldest began to wait.
-	Workers int    // How many workers there were then.
-}
-
 // Waiting returns how the jobs of this node wait for a free worker, sorted by name. It counts calls
 // of [Node.Spread] that wait. Jobs of other nodes are counted there.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (n *Node) Waiting() []Waiting {
-	all := []Waiting{}
-	for _, d := range n.spreading.all() {
-		d.mu.Lock()
-		if jobs, oldest := d.machine.Waiting(); jobs > 0 {
-			all = append(all, d.waiting(jobs, oldest))
+func (d nodeDoor) Waiting() []work.Waiting {
+	all := []work.Waiting{}
+	for _, of := range d.node.spreading.all() {
+		of.mu.Lock()
+		if jobs, oldest := of.machine.Waiting(); jobs > 0 {
+			all = append(all, of.waiting(jobs, oldest))
 		}
-		d.mu.Unlock()
+		of.mu.Unlock()
 	}
-	slices.SortFunc(all, func(a, b Waiting) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b work.Waiting) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
@@ -68,42 +55,31 @@ func (n *Node) waitingItem(ctx context.Context, name string, since time.Time) wo
 }
 
 // ListWaiting makes lists of work show that the job of ctx waits for an actor of that name, until done is called.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (n *Node) ListWaiting(ctx context.Context, name string) (done func()) {
+func (d nodeDoor) ListWaiting(ctx context.Context, name string) (done func()) {
+	n := d.node
 	item := n.waitingItem(ctx, name, time.Now())
 	n.spreading.listed.Store(&item, nil)
 	return func() { n.spreading.listed.Delete(&item) }
 }
 
 // waiting describes a number of jobs, of which the oldest has that position.
-func (d *dispatch) waiting(jobs int, p spread.Position) Waiting {
-	return Waiting{Name: d.name, Jobs: jobs, Ahead: p.Ahead, Busy: p.Busy, Workers: p.Of}
+func (d *dispatch) waiting(jobs int, p spread.Position) work.Waiting {
+	return work.Waiting{Name: d.name, Jobs: jobs, Ahead: p.Ahead, Busy: p.Busy, Workers: p.Of}
 }
 
-type waitingKey struct{}
-
-// OnWaiting returns a ctx for [Node.Spread], which then calls f once if its job has to wait for a
-// worker. f gets the position of that job. It runs on the goroutine of Spread, and must not take long.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func OnWaiting(ctx context.Context, f func(Waiting)) context.Context {
-	return context.WithValue(ctx, waitingKey{}, f)
-}
-
-// notifyWaiting calls the function of [OnWaiting], at most once for each search.
+// notifyWaiting calls the function of [work.OnWaiting], at most once for each search.
 func (s *search) notifyWaiting(p spread.Position) {
-	if f, ok := s.ctx.Value(waitingKey{}).(func(Waiting)); ok && !s.notified {
+	if f := work.WaitingFunc(s.ctx); f != nil && !s.notified {
 		s.notified = true
 		f(s.dispatch.waiting(1, p))
 	}
 }
 
-// notifyOfCordon returns a ctx that calls the function of [OnWaiting] once if the entity name has only cordoned hosts.
+// notifyOfCordon returns a ctx that calls the function of [work.OnWaiting] once if the entity name has only cordoned hosts.
 func notifyOfCordon(ctx context.Context, name string) context.Context {
-	f, ok := ctx.Value(waitingKey{}).(func(Waiting))
-	if !ok {
+	f := work.WaitingFunc(ctx)
+	if f == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, entity.OnCordonKey{}, sync.OnceFunc(func() { f(Waiting{Name: name, Jobs: 1}) }))
+	return context.WithValue(ctx, entity.OnCordonKey{}, sync.OnceFunc(func() { f(work.Waiting{Name: name, Jobs: 1}) }))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/worker"
@@ -101,7 +102,7 @@ func TestAtLeastOnce_waitsForEndpointsThatNoActorHasYet(t *testing.T) {
 			runs = append(runs, must.Get(f.Queue(t.Context(), old.Named("mailer"), cluster.None{}, cluster.RunOptions{AtLeastOnce: true})))
 		}
 		time.Sleep(20 * time.Second)
-		waiting := must.Get(old.Journal().FindRuns(t.Context(), journal.RunQuery{States: journal.RunQueued, Limit: 2, Waits: true})).Runs
+		waiting := must.Get(old.Internal(door.Key{}).Journal().FindRuns(t.Context(), journal.RunQuery{States: journal.RunQueued, Limit: 2, Waits: true})).Runs
 		for _, run := range waiting {
 			if run.Waits == nil || !strings.Contains(run.Waits.Text, run.Endpoint) {
 				t.Errorf("the run of %s waits because %+v", run.Endpoint, run.Waits)

@@ -192,7 +192,7 @@ func TestCounts_joinTheEntitiesOfAKind(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		n, ctx := startCounting(t, c), t.Context()
-		must.Get(n.AddKind(ctx, cluster.Kind{Name: "room", Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
+		must.Get(n.Internal(door.Key{}).AddKind(ctx, cluster.Kind{Name: "room", Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
 			return []cluster.Endpoint{countedJob.Serve(doAsTold)}, nil
 		}}))
 		for i := range 10 {

@@ -231,7 +231,7 @@ func TestDrain_announcesAndRecordsItsOutcomeForTheCommand(t *testing.T) {
 		clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 			n := hostEntities(t, c, saverOf(func(context.Context) error { pass(2 * time.Second); return result }), 1)
 			wantOutcome := func(want string) {
-				if x, err := journal.Explain(n.Journal().Events(), basework.StopID(n.ID().UUID).String()); err != nil || x.Outcome != want {
+				if x, err := journal.Explain(n.Internal(door.Key{}).Journal().Events(), basework.StopID(n.ID().UUID).String()); err != nil || x.Outcome != want {
 					t.Errorf("got %+v and %v, want %s", x, err, want)
 				}
 			}

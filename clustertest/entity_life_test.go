@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -360,7 +361,7 @@ func TestKind_givesEachOwnerItsOwnKeys(t *testing.T) {
 		// This node has never called the kind.
 		other := r.Node("other")
 		for owner, want := range map[string]string{"ann": "entity:note:ann%2Fk", "bob/phone": "entity:note:bob%2Fk"} {
-			if p, err := other.FindHolder(other.As(ctx, owner, identity.New()), "entity:note:k"); err != nil || p.ID().Name != want {
+			if p, err := other.Internal(door.Key{}).FindHolder(other.Internal(door.Key{}).As(ctx, owner, identity.New()), "entity:note:k"); err != nil || p.ID().Name != want {
 				r.Errorf("%s would cancel %v, %v", owner, p, err)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // saves is a store that counts its writes, and how many of them overlap.
@@ -69,7 +70,7 @@ func TestMaxEnding_limitsTheEndsAndGivesEachItsGrace(t *testing.T) {
 				n, s := c.Node("host"), newSaves(2*time.Second)
 				kind := pacedSaver(3, s.save)
 				kind.Idle = 10 * time.Second
-				remove, err := n.AddKind(t.Context(), kind)
+				remove, err := n.Internal(door.Key{}).AddKind(t.Context(), kind)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -103,7 +104,7 @@ func TestMaxEnding_zeroDoesNotSlowADrain(t *testing.T) {
 func TestMaxEnding_mustNotBeNegative(t *testing.T) {
 	t.Parallel()
 	clustertest.Test(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		if _, err := c.Node("host").AddKind(t.Context(), pacedSaver(-1, failToSave)); !errors.Is(err, cluster.ErrMisuse) {
+		if _, err := c.Node("host").Internal(door.Key{}).AddKind(t.Context(), pacedSaver(-1, failToSave)); !errors.Is(err, cluster.ErrMisuse) {
 			t.Errorf("got %v, want a misuse", err)
 		}
 	})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -119,8 +120,10 @@ func TestEntity_isCalledAndFoundBeforeItsRegistrationArrives(t *testing.T) {
 		"Cancel": func(ctx context.Context, n *cluster.Node) (any, error) {
 			return nil, n.Entity("lamp", "a").Cancel(ctx, nil)
 		},
-		"CancelAll":  func(ctx context.Context, n *cluster.Node) (any, error) { return n.CancelAll(ctx, name, nil) },
-		"FindHolder": func(ctx context.Context, n *cluster.Node) (any, error) { return n.FindHolder(ctx, name) },
+		"CancelAll": func(ctx context.Context, n *cluster.Node) (any, error) { return n.CancelAll(ctx, name, nil) },
+		"FindHolder": func(ctx context.Context, n *cluster.Node) (any, error) {
+			return n.Internal(door.Key{}).FindHolder(ctx, name)
+		},
 		"Call": func(ctx context.Context, n *cluster.Node) (any, error) {
 			return work.Call(ctx, n.Entity("lamp", "a"), "")
 		},
@@ -237,7 +240,7 @@ func TestEntity_keepsItsEventsIfACloseInterruptsItsKeepAlive(t *testing.T) {
 
 // endsOfLamps returns the events of host about the ends of entities.
 func endsOfLamps(host *cluster.Node) []journal.Event {
-	return slices.DeleteFunc(host.Journal().Events(), func(e journal.Event) bool {
+	return slices.DeleteFunc(host.Internal(door.Key{}).Journal().Events(), func(e journal.Event) bool {
 		return e.Kind != journal.ActorCanceled && e.Kind != journal.ActorGone || e.Actor.Name == "kind:lamp"
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // This file tests how owners share the Max of a kind.
@@ -22,7 +23,7 @@ func (r *rooms) shared(limit int) func(owner, key string, d time.Duration) (visi
 	return func(owner, key string, d time.Duration) (visited, error) {
 		ctx, stop := context.WithTimeout(r.Context(), 5*time.Minute)
 		defer stop()
-		return visit.Call(n.As(ctx, owner, identity.New()), n.Entity("room", key), d)
+		return visit.Call(n.Internal(door.Key{}).As(ctx, owner, identity.New()), n.Entity("room", key), d)
 	}
 }
 

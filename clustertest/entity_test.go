@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
+	workproto "github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 const (
@@ -194,10 +195,9 @@ func TestEntity_staysAtFirstWhenNodesJoin(t *testing.T) {
 
 func TestEntity_movesOnlyIfItsKindAsks(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ onFirst, onJoined, isPinned, wantMoves bool }{
+	for name, c := range map[string]struct{ onFirst, onJoined, wantMoves bool }{
 		"by default":                          {},
 		"with Rebalance":                      {onFirst: true, onJoined: true, wantMoves: true},
-		"with Rebalance and Pinned":           {onFirst: true, onJoined: true, isPinned: true},
 		"with Rebalance only on the new node": {onJoined: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -205,7 +205,6 @@ func TestEntity_movesOnlyIfItsKindAsks(t *testing.T) {
 			inRooms(t, func(r *rooms) {
 				const keys = 30
 				r.kind.Idle = time.Hour
-				r.kind.Pinned = c.isPinned
 				r.kind.Rebalance = c.onFirst
 				first := r.host("first")
 				for key := range keys {
@@ -239,7 +238,7 @@ func TestEntity_staysOnACordonedNodeButDoesNotStartThere(t *testing.T) {
 			r.Errorf("the entity counts %d visits", got)
 		}
 		hasWaited := false
-		ctx := cluster.OnWaiting(context.Background(), func(cluster.Waiting) {
+		ctx := workproto.OnWaiting(context.Background(), func(workproto.Waiting) {
 			hasWaited = true
 			host.Internal(door.Key{}).SetCordoned(false)
 		})

@@ -137,7 +137,7 @@ func paymentCases(from *cluster.Node) []paymentCase {
 func storedCalls(ctx context.Context, n *cluster.Node) map[string][]journal.Run {
 	time.Sleep(5 * time.Second)
 	byActor := make(map[string][]journal.Run)
-	for _, r := range must.Get(n.Journal().FindRuns(ctx, journal.RunQuery{Calls: true, Limit: 100})).Runs {
+	for _, r := range must.Get(n.Internal(door.Key{}).Journal().FindRuns(ctx, journal.RunQuery{Calls: true, Limit: 100})).Runs {
 		if r.Call {
 			byActor[r.Actor.Name] = append(byActor[r.Actor.Name], r)
 		}
@@ -187,7 +187,7 @@ func TestFailedCalls_includeLostAndMissingActorsButNoRunsOrServices(t *testing.T
 		defer stop()
 		errs := []error{
 			ofRun,
-			payByCall("ok")(ctx, from.Service(doomed.ID().Node, "service")),
+			payByCall("ok")(ctx, from.Internal(door.Key{}).Service(doomed.ID().Node, "service")),
 			payByCall("ok")(brief, from.Named("nobody")),
 			payByCall("ok")(brief, from.Named("too-late")),
 		}
@@ -218,11 +218,11 @@ func TestFailedCalls_aFloodIsLimitedAndHidesNoPanic(t *testing.T) {
 		for range 1000 {
 			_, _ = pay.Call(ctx, bank, "fail")
 		}
-		late := n.As(ctx, "late", identity.New())
+		late := n.Internal(door.Key{}).As(ctx, "late", identity.New())
 		_, _ = pay.Call(late, bank, "fail")
 		_, _ = pay.Call(late, bank, "panic")
 		time.Sleep(10 * time.Second)
-		got := must.Get(n.Journal().FindRuns(ctx, journal.RunQuery{Calls: true, By: "go:late", Limit: 9})).Runs
+		got := must.Get(n.Internal(door.Key{}).Journal().FindRuns(ctx, journal.RunQuery{Calls: true, By: "go:late", Limit: 9})).Runs
 		if len(got) != 1 || !strings.Contains(got[0].Reason, "broken") {
 			t.Errorf("after the flood, the history gets %+v, want only the panic", got)
 		}
@@ -250,7 +250,7 @@ func TestFailedCalls_haveNoArgumentsAndNoPrivateText(t *testing.T) {
 				t.Errorf("%s has %+v, want two failed calls", name, stored[name])
 			}
 			for _, call := range stored[name] {
-				record := must.Get(public.Journal().FindRecord(ctx, queue.CallID(call.ID)))
+				record := must.Get(public.Internal(door.Key{}).Journal().FindRecord(ctx, queue.CallID(call.ID)))
 				end := runs.RecordedEnd(call, &record)
 				if strings.Contains(call.Reason, "broken") != want || strings.Contains(end.Stack, "payAs") != want {
 					t.Errorf("%s has the reason %q and the stack %q, want details: %t", name, call.Reason, end.Stack, want)

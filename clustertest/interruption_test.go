@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/worker"
 )
 
@@ -180,7 +181,7 @@ func TestInterruption_R22_cancelOfItsActorStaysFinal(t *testing.T) {
 	handler := func(s *shop, ctx context.Context, seconds int) (int, error) {
 		me, _ := cluster.Self(ctx)
 		time.AfterFunc(time.Second, func() {
-			_ = s.front.Portal(me).Cancel(s.front.As(s.Context(), "omar", identity.New()), errBug)
+			_ = s.front.Portal(me).Cancel(s.front.Internal(door.Key{}).As(s.Context(), "omar", identity.New()), errBug)
 		})
 		return s.work(ctx, seconds)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -99,7 +100,7 @@ var queuedWork = map[string]func(*press, cluster.RunOptions) string{
 			Endpoint: string(pressWork), Arg: []byte("0"), NoInput: true, Unattended: runs.Forever, Batch: identity.New(),
 			Options: runopt.Options{AtMostOnce: o.AtMostOnce},
 		}
-		as := p.front.As(p.Context(), "go", identity.New())
+		as := p.front.Internal(door.Key{}).As(p.Context(), "go", identity.New())
 		return must.Get(runs.Starter{Node: p.front}.Queue(as, "press", spec)).ID.String()
 	},
 	"a reminder": func(p *press, o cluster.RunOptions) string {

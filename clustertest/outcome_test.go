@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/worker"
@@ -49,7 +50,7 @@ func TestOutcome_R19_errorAfterACancelKeepsTheCanceller(t *testing.T) {
 				if isByRun {
 					s.must(run.Cancel(cluster.OnBehalfOf(s.Context(), "omar"), why))
 				} else {
-					_, err := s.front.StopID(s.front.As(s.Context(), "go/omar", identity.New()), id, why)
+					_, err := s.front.StopID(s.front.Internal(door.Key{}).As(s.Context(), "go/omar", identity.New()), id, why)
 					s.must(err)
 				}
 				_, err := s.wait(run)
@@ -172,7 +173,7 @@ func TestOutcome_R19_errorOfATaskIsNoRefusalOfItsStart(t *testing.T) {
 		p := s.spawn(s.back, charge.Serve(func(context.Context, *cluster.Child[int, int, int], int) (int, error) {
 			return 0, fmt.Errorf("charge: %w", cluster.ErrBusy)
 		}))
-		ctx := s.front.As(s.Context(), "ann", identity.New())
+		ctx := s.front.Internal(door.Key{}).As(s.Context(), "ann", identity.New())
 		run, err := runs.Starter{Node: s.front}.Start(ctx, s.front.Portal(p.ID()), job.Spec{Endpoint: string(charge), Arg: []byte("1")})
 		if err != nil || run.ID == (identity.UUID{}) {
 			s.Errorf("Start returns %+v and %v, want the run that has failed", run, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -162,7 +163,7 @@ func TestOverdue_R21_cancelOfManyRunsSaysSo(t *testing.T) {
 			},
 		} {
 			batch = identity.New()
-			ctx := s.front.As(s.Context(), "ann", identity.New())
+			ctx := s.front.Internal(door.Key{}).As(s.Context(), "ann", identity.New())
 			_, err := runs.Starter{Node: s.front}.Start(ctx, s.front.Portal(p.ID()), job.Spec{Endpoint: string(grind), Arg: []byte("60"), Batch: batch, Unattended: runs.Forever})
 			s.must(err)
 			time.Sleep(5 * time.Second)

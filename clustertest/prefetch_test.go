@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -73,7 +74,7 @@ func (s *shop) queueBacklog(batch identity.UUID) runs.Client {
 	for _, seconds := range backlogSeconds {
 		time.Sleep(time.Millisecond) // This orders their ids.
 		spec := job.Spec{Endpoint: string(grind), Arg: []byte(strconv.Itoa(seconds)), NoInput: true, Unattended: runs.Forever, Batch: batch}
-		_, err := client.Starter().Queue(s.front.As(s.Context(), "alice", identity.New()), "shop", spec)
+		_, err := client.Starter().Queue(s.front.Internal(door.Key{}).As(s.Context(), "alice", identity.New()), "shop", spec)
 		s.must(err)
 	}
 	return client

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -91,7 +92,7 @@ func TestQueue_withoutHTTPIsCanceledAfterItsCallerHasLeft(t *testing.T) {
 			s.Fatalf("without an answer, Queue gives %v, want the deadline", err)
 		}
 		s.Heal()
-		_, err := s.back.StopOwner(s.Context(), r.Owner, nil)
+		_, err := s.back.Internal(door.Key{}).StopOwner(s.Context(), r.Owner, nil)
 		s.must(err)
 		time.Sleep(2 * queue.AnswerTimeout)
 		run, err := client.InProcess(local).Run(api.WithSender(s.Context(), r.Sender), r.ID.String())
@@ -114,7 +115,7 @@ func TestQueueAll_isCanceledAfterItsCallerHasLeft(t *testing.T) {
 			s.Fatalf("without an answer, QueueAll gives %v, want the deadline", err)
 		}
 		s.Heal()
-		_, err := s.back.StopOwner(s.Context(), all[0].Owner, nil)
+		_, err := s.back.Internal(door.Key{}).StopOwner(s.Context(), all[0].Owner, nil)
 		s.must(err)
 		time.Sleep(2 * queue.AnswerTimeout)
 		for i := range all {

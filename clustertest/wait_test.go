@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/worker"
 )
@@ -17,7 +18,7 @@ import (
 // questionsDuring returns how often anybody has asked for the end of a run while f ran, and what else about runs.
 func (s *shop) questionsDuring(f func()) (awaits int, others []string) {
 	var mu sync.Mutex
-	q := queue.ClientOf(s.front.Journal())
+	q := queue.ClientOf(s.front.Internal(door.Key{}).Journal())
 	prefix, _, _ := strings.Cut(queue.AllSubjects(q.Realm), "reg.")
 	stop, err := q.Bus.Subscribe(prefix+">", "", func(subject, _ string, data []byte) {
 		mu.Lock()

@@ -21,6 +21,7 @@ import (
 
 	goclient "github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -188,7 +189,7 @@ func cancelByGoNode(o *runCluster, sink *otlpsink.Sink) func(*tracedCancel) {
 		case ofTree, ofChain, ofReplaced:
 			c.cancelRunInGo(n.Named)
 		case ofOwner:
-			_, err = n.StopOwner(ctx, "alice", errors.New(c.reason))
+			_, err = n.Internal(door.Key{}).StopOwner(ctx, "alice", errors.New(c.reason))
 		default:
 			_, err = n.StopID(ctx, c.id, errors.New(c.reason))
 		}
@@ -221,7 +222,9 @@ func (c *tracedCancel) cancelRunInGo(named func(string) *cluster.Portal) {
 
 func cancelInPython(c *tracedCancel) {
 	c.runScript("python3", "-B", "-c", `
-import sys, tandem
+import (
+	sys, tandem
+)
 url, token, kind, id, reason = sys.argv[1:]
 with tandem.Client(url, token) as client:
     if kind == "replaced runs":

@@ -24,6 +24,7 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
@@ -275,7 +276,7 @@ func (c *counted) giveOtherWork() {
 	for range 40 {
 		waiting.Go(func() { _, _ = toldJob.Call(ctx, desk, "hang") }) // The end of the test cancels it.
 	}
-	_, err = n.AddKind(ctx, cluster.Kind{Name: "room", Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
+	_, err = n.Internal(door.Key{}).AddKind(ctx, cluster.Kind{Name: "room", Serve: func(context.Context, *cluster.Nursery) ([]cluster.Endpoint, error) {
 		return []cluster.Endpoint{toldJob.Serve(doAsTold)}, nil
 	}})
 	c.check(err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
@@ -78,7 +79,7 @@ func TestFigures_dashboard(t *testing.T) {
 	}
 	seen := browser.Eval[map[string]float64](p, `seen`)
 	var late []time.Duration
-	for _, e := range nodes[1].Journal().Events() {
+	for _, e := range nodes[1].Internal(door.Key{}).Journal().Events() {
 		if at, ok := seen[e.Wave.String()]; ok && e.Kind == journal.CancelRequested {
 			late = append(late, time.UnixMicro(int64(1000*at)).Sub(e.Time))
 		}

@@ -19,6 +19,7 @@ import (
 	goclient "github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
@@ -310,7 +311,7 @@ func (c *optionCase) expect(what string, id identity.UUID, applies func(optionRo
 }
 
 func (c *optionCase) stored(id identity.UUID) *storedRun {
-	record, err := c.reader.Journal().FindRecord(soon(c.T), id)
+	record, err := c.reader.Internal(door.Key{}).Journal().FindRecord(soon(c.T), id)
 	c.check(err)
 	s := &storedRun{Run: record.Run, of: c}
 	c.check(json.Unmarshal(record.Options, &s.kept))

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
@@ -68,7 +69,7 @@ func (b *backlogged) fill(n int) {
 }
 
 func (b *backlogged) waiting() int {
-	status, err := queue.ClientOf(b.client.Journal()).Status(b.t.Context())
+	status, err := queue.ClientOf(b.client.Internal(door.Key{}).Journal()).Status(b.t.Context())
 	if err != nil {
 		b.t.Fatal(err)
 	}

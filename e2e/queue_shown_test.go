@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -24,7 +25,7 @@ import (
 // queueProgram queues a run of the pool s.
 func queueProgram(ctx context.Context, n *cluster.Node, arg string) error {
 	spec := jobs.Spec{Endpoint: "run", Program: &jobs.ExecArgs{Args: [][]byte{[]byte(arg)}}, NoInput: true, Unattended: runs.Forever}
-	_, err := runs.Starter{Node: n}.Queue(n.As(ctx, "alice", identity.New()), "s", spec)
+	_, err := runs.Starter{Node: n}.Queue(n.Internal(door.Key{}).As(ctx, "alice", identity.New()), "s", spec)
 	return err
 }
 
@@ -32,7 +33,7 @@ func queueProgram(ctx context.Context, n *cluster.Node, arg string) error {
 func awaitDispatcher(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	testkit.Retry(t, func() error {
-		_, err := queue.ClientOf(n.Journal()).Status(t.Context())
+		_, err := queue.ClientOf(n.Internal(door.Key{}).Journal()).Status(t.Context())
 		return err
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -245,7 +246,7 @@ func (c *cell) check(client *client, told string, wantOutput bool) {
 
 // checkRun checks the state of the cell's run, if that has come to exist.
 func (c *cell) checkRun(who identity.ActorID, reasons []string) {
-	list, err := c.operator.Journal().FindRuns(c.Context(), journal.RunQuery{Limit: 1000})
+	list, err := c.operator.Internal(door.Key{}).Journal().FindRuns(c.Context(), journal.RunQuery{Limit: 1000})
 	c.must(err)
 	for _, r := range list.Runs {
 		if r.Actor.Name != c.pool {

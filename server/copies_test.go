@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -158,7 +159,7 @@ func TestCopies_startTogetherAndScaleToZeroAndBack(t *testing.T) {
 	c.areWell(next.URL())
 	c.haveRows(1)
 	testkit.Retry(t, func() error {
-		found, err := next.Node().Journal().FindRuns(t.Context(), journal.RunQuery{ID: waiting.ID(), Limit: 1})
+		found, err := next.Node().Internal(door.Key{}).Journal().FindRuns(t.Context(), journal.RunQuery{ID: waiting.ID(), Limit: 1})
 		if len(found.Runs) == 0 || found.Runs[0].LostAfter != 5*time.Minute {
 			return errors.Join(err, fmt.Errorf("got %+v, want a run with the lease of an ephemeral machine", found.Runs))
 		}

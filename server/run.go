@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -151,7 +152,7 @@ func (s *Server) awaitQueue(ctx context.Context, timeout time.Duration, log *slo
 		// Log: An embedded server is not ready without a majority of the servers, or without its database.
 		log.Warn("waiting for the queue", slog.String("hint", hint))
 	}).Stop()
-	for queue.ClientOf(s.node.Journal()).Find(ctx) != nil {
+	for queue.ClientOf(s.node.Internal(door.Key{}).Journal()).Find(ctx) != nil {
 		if sleep.For(ctx, startPoll) != nil {
 			return usererr.Errorf(usererr.Unreachable, hint, "the queue does not answer")
 		}

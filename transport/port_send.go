@@ -175,11 +175,6 @@ func (p *Port) Wake() {
 	p.mu.Unlock()
 }
 
-// Soon is the same as Wake.
-//
-// Deprecated: Use [Port.Wake].
-func (p *Port) Soon() { p.Wake() }
-
 // Forget gives up on node. Frames that wait for it or that it has not acknowledged are dropped. The
 // node is told, and its [Receiver.Lost] is called before it receives anything that is sent
 // afterwards.

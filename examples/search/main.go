@@ -8,7 +8,7 @@
 // to see the same files. Without either it starts one in this process. Like
 // grep it exits with 0 if there was a match, 1 if not and 2 if anything could
 // not be searched. Ctrl-C, or a reader that closes the output, cancels the work
-// everywhere.
+// everywhere. With OTEL_EXPORTER_OTLP_ENDPOINT, it exports its trace over HTTP.
 package main
 
 import (
@@ -17,15 +17,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/signal"
 	"sync"
 	"syscall"
 
 	"go.opentelemetry.io/otel"
-
-	"github.com/tandem-actors/tandem/internal/node/otelsetup"
 )
 
 // Exit statuses. After a signal, including SIGPIPE, the status is exitSignal plus the signal's number, as in shells.
@@ -82,11 +79,11 @@ func command(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return exitError
 	}
 	out := newOutput(stdout, stderr, opts.max)
-	shutdown, err := otelsetup.Start(ctx, "search", slog.New(slog.NewTextHandler(out.notes, nil)))
+	stopTracing, err := startTracing(ctx, out.notes)
 	if err == nil {
 		err = traced(ctx, opts, out)
 	}
-	shutdown(ctx)
+	stopTracing()
 	e := out.close()
 	if err == nil {
 		err = e

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -210,7 +211,7 @@ func (g *Gateway) sizeBatch(ctx context.Context, in *sizeBatchInput) (*output[ap
 	if err := (runs.Client{Node: n}).CheckReach(ctx, journal.RunQuery{Batch: size.Batch}); err != nil {
 		return nil, explainBatch(err)
 	}
-	_, err = queue.ClientOf(n.Journal()).Ask(ctx, &size)
+	_, err = queue.ClientOf(n.Internal(door.Key{}).Journal()).Ask(ctx, &size)
 	return &output[api.SizedBatch]{api.SizedBatch{API: apiVersion, Size: in.Size}}, explainBatch(err)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -63,7 +64,7 @@ func TestLongRetry_finishesWhatADeadRequestHasBegun(t *testing.T) {
 	old, next := w.awaitCounts("night", "1 error", as("alice")).Run, identity.New()
 	var spec job.Spec
 	spec.SetKey("alice", "\x00repeat "+old.String(), [][32]byte{sha256.Sum256(old[:])})
-	if _, err := w.far.Journal().ClaimKey(t.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: next, Owner: "alice"}); err != nil {
+	if _, err := w.far.Internal(door.Key{}).Journal().ClaimKey(t.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: next, Owner: "alice"}); err != nil {
 		t.Fatal(err)
 	}
 	w.expect(200, `"repeated":1`, "POST /v1/batches/night/retry", "", as("alice"))
@@ -77,9 +78,9 @@ func TestLongBatches_areCountedAtTheRegistrar(t *testing.T) {
 	id := identity.New()
 	for i := range total {
 		now := time.Now()
-		w.far.Journal().Report(journal.RunRecord{Run: journal.Run{ID: identity.New(), Batch: id, Label: "night", By: "anyone", State: journal.RunOK, Since: now, Ended: now}})
+		w.far.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: journal.Run{ID: identity.New(), Batch: id, Label: "night", By: "anyone", State: journal.RunOK, Since: now, Ended: now}})
 		if (i+1)%500 == 0 {
-			if err := w.far.Journal().AwaitReports(testkit.Soon(t)); err != nil {
+			if err := w.far.Internal(door.Key{}).Journal().AwaitReports(testkit.Soon(t)); err != nil {
 				t.Fatal(err)
 			}
 		}

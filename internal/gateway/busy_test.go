@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -29,7 +30,7 @@ func TestLongCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
 	run := resp.Header.Get("Location")
 
 	settled := make(chan error) // nil for each call that has begun.
-	err = full.Offer("filler", wait.Serve(func(ctx context.Context, _ string) (string, error) {
+	err = full.Internal(door.Key{}).Offer("filler", wait.Serve(func(ctx context.Context, _ string) (string, error) {
 		settled <- nil
 		<-ctx.Done()
 		return "", nil
@@ -43,7 +44,7 @@ func TestLongCancel_ofARunWhoseNodeIsOutOfTasks(t *testing.T) {
 	defer stop()
 	for err == nil {
 		wg.Go(func() {
-			_, err := wait.Call(ctx, full.Service(full.ID().Node, "filler"), "")
+			_, err := wait.Call(ctx, full.Internal(door.Key{}).Service(full.ID().Node, "filler"), "")
 			if ctx.Err() == nil {
 				settled <- err
 			}

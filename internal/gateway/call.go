@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
@@ -90,7 +91,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 func (c *call) startRun(ctx context.Context) (a *answer, isFinal bool) {
 	id := cmp.Or(c.in.mode.Run, c.j.ID)
 	if id != c.j.ID {
-		ctx = c.node.As(ctx, c.j.By, id)
+		ctx = c.node.Internal(door.Key{}).As(ctx, c.j.By, id)
 	}
 	run, end := runs.Starter{Node: c.node}.StartJob(ctx, c.j, c.work)
 	if end.Err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -60,7 +61,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 		}
 		return &output[api.Canceled]{api.Canceled{API: apiVersion, Canceled: all[0], Canceller: by.String(), All: all}}, nil
 	}
-	p, err := n.FindHolder(ctx, in.Name)
+	p, err := n.Internal(door.Key{}).FindHolder(ctx, in.Name)
 	if err == nil {
 		err = p.Cancel(ctx, in.Cause())
 	}

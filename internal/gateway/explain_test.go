@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -165,13 +166,13 @@ func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
 		p, err := w.near.Find(testkit.Soon(t), "math")
 		if err == nil {
 			spec := job.Spec{Endpoint: "repeat", Arg: []byte("0"), Unattended: runs.Forever}
-			_, err = runs.Starter{Node: w.near}.Start(w.near.As(testkit.Soon(t), owner, endingIn(1)), p, spec)
+			_, err = runs.Starter{Node: w.near}.Start(w.near.Internal(door.Key{}).As(testkit.Soon(t), owner, endingIn(1)), p, spec)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		w.detach("repeat", "0", as(owner), "X-Tandem-Batch: "+endingIn(2).String())
-		ctx, end, err := w.near.BeginRequest(t.Context(), owner, endingIn(3))
+		ctx, end, err := w.near.Internal(door.Key{}).BeginRequest(t.Context(), owner, endingIn(3))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -197,7 +198,7 @@ func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
 		t.Fatal(list, err)
 	}
 	testkit.Eventually(t, "the registrar has both runs of alice", func() bool { // Their node reports them later.
-		_, err := w.near.Journal().ExplainFor(testkit.Soon(t), run, "alice")
+		_, err := w.near.Internal(door.Key{}).Journal().ExplainFor(testkit.Soon(t), run, "alice")
 		return errors.Is(err, cluster.ErrMisuse)
 	})
 	for _, route := range routes {

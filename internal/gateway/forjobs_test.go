@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
@@ -196,7 +197,7 @@ func TestForJobs(t *testing.T) {
 		}
 		b := l.borrow(cleanup, as("alice"))
 		s := b.leaf()
-		if _, err := w.near.CancelID(w.near.As(w.Context(), "carol", identity.New()), b.stream.id, errors.New("enough")); err != nil {
+		if _, err := w.near.CancelID(w.near.Internal(door.Key{}).As(w.Context(), "carol", identity.New()), b.stream.id, errors.New("enough")); err != nil {
 			w.Fatal(err)
 		}
 		if err, p := w.end(), s.nextEvent().Problem; !strings.HasPrefix(err.Error(), "canceled by carol@near: enough") || p.Canceller != "carol@near" {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/budget"
 	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
@@ -272,7 +273,7 @@ func (g *Gateway) Use(n *cluster.Node) {
 	if g.cfg.Tokens != nil {
 		_ = grant.Provide(n, g.cfg.Tokens) // It fails only where serveInput has.
 	}
-	registrars := queue.ClientOf(n.Journal())
+	registrars := queue.ClientOf(n.Internal(door.Key{}).Journal())
 	g.links.Swap(weblink.Watch(registrars.Bus, registrars.Realm)).Close()
 	g.node.Store(n)
 }

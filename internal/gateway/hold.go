@@ -8,6 +8,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
@@ -51,7 +52,7 @@ func (g *Gateway) hold(w http.ResponseWriter, r *http.Request, in *holdInput) er
 	defer context.AfterFunc(r.Context(), to.disconnected)()
 	defer context.AfterFunc(g.draining, func() { j.Cancel(cluster.ErrDraining) })()
 	defer web.OnTrouble(r.Context(), j.Cancel)()
-	request, release, err := n.BeginRequest(j.Context(), j.By, j.ID)
+	request, release, err := n.Internal(door.Key{}).BeginRequest(j.Context(), j.By, j.ID)
 	if err != nil {
 		return err
 	}

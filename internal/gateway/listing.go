@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/listing"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -65,7 +66,7 @@ func (g *Gateway) listNames(ctx context.Context, in *listNamesInput) (*output[ap
 	}
 	ctx, stop := context.WithTimeout(ctx, namesTimeout)
 	defer stop()
-	names, err := n.Names(ctx)
+	names, err := n.Internal(door.Key{}).Names(ctx)
 	if err != nil {
 		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%v", err).WithHint("ask a registrar: GET /v1/actors")
 	}

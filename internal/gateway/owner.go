@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -59,7 +60,7 @@ func (g *Gateway) addElsewhere(ctx context.Context, list *Contexts, owner string
 	if err != nil {
 		return err
 	}
-	found, err := n.LocateOwner(ctx, owner)
+	found, err := n.Internal(door.Key{}).LocateOwner(ctx, owner)
 	if err == nil {
 		found.Targets, err = runs.Client{Node: n}.Reached(ctx, found.Targets)
 	}

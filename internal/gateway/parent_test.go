@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -62,7 +63,7 @@ func TestParent(t *testing.T) {
 	w := newRegistered(t, Config{Tokens: people(t)})
 	begin := w.serveMiddle()
 	cancel := func(m middleJob) {
-		if _, err := w.near.CancelID(w.near.As(t.Context(), "carol", identity.New()), m.request, errors.New("a private reason")); err != nil {
+		if _, err := w.near.CancelID(w.near.Internal(door.Key{}).As(t.Context(), "carol", identity.New()), m.request, errors.New("a private reason")); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Receive(t, "the cancel", m.ctx.Done())
@@ -89,7 +90,7 @@ func TestParent(t *testing.T) {
 		if p := s.next().Problem; p.Canceller != "carol@near" || p.Reason != "a private reason" {
 			t.Errorf("the client gets %+v", p)
 		}
-		x, err := journal.Explain(append(w.near.Journal().Events(), w.far.Journal().Events()...), s.id)
+		x, err := journal.Explain(append(w.near.Internal(door.Key{}).Journal().Events(), w.far.Internal(door.Key{}).Journal().Events()...), s.id)
 		if err != nil || x.Origin.Name != "carol" || len(x.Path) == 0 {
 			t.Fatalf("explained as %+v, %v", x, err)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -143,8 +144,8 @@ func TestRuns_cancelOfBatchAdmitsRunsThatItCannotReach(t *testing.T) {
 	batch := identity.New()
 	w.detach("repeat", "0", queued, "X-Tandem-Batch: "+batch.String())
 	gone := w.node(cluster.Config{Name: "gone", Join: w.join})
-	gone.Journal().Report(journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "anyone", Batch: batch, State: journal.RunQueued, Since: time.Now()}})
-	if err := errors.Join(gone.Journal().AwaitReports(t.Context()), gone.Close()); err != nil {
+	gone.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "anyone", Batch: batch, State: journal.RunQueued, Since: time.Now()}})
+	if err := errors.Join(gone.Internal(door.Key{}).Journal().AwaitReports(t.Context()), gone.Close()); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Eventually(w, "a run on a silent node", func() bool { return len(w.list("state=unknown").Runs) == 1 })

@@ -7,6 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -24,7 +25,7 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[api.Queu
 	if err != nil {
 		return nil, err
 	}
-	switch status, err := queue.ClientOf(n.Journal()).Status(ctx); {
+	switch status, err := queue.ClientOf(n.Internal(door.Key{}).Journal()).Status(ctx); {
 	case errors.Is(err, queue.ErrNoQueue):
 		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint(release.Upgrade)
 	case err != nil:

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -101,7 +101,7 @@ const shortWait = 50 * time.Millisecond
 
 // waits sends the position of the work in the queue, if heartbeats are being sent and the wait is not short. It does not
 // block.
-func (r *reply) waits(w cluster.Waiting) {
+func (r *reply) waits(w work.Waiting) {
 	r.position.Store(&Waiting{Ahead: w.Ahead, Busy: w.Busy, Workers: w.Workers})
 	r.pulse.Within(shortWait)
 }

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -25,7 +25,7 @@ func TestReply_tellsOnlyOfAWaitThatLasts(t *testing.T) {
 			w := httptest.NewRecorder()
 			to := &reply{w: w, j: &job.Job{Since: time.Now()}, kind: web.Frames, interval: time.Second, idDelay: tt.idDelay}
 			to.startHeartbeats()
-			to.waits(cluster.Waiting{Ahead: 3})
+			to.waits(work.Waiting{Ahead: 3})
 			time.Sleep(tt.wait)
 			to.stopHeartbeats()
 			if got := w.Body.String(); strings.Count(got, "\n") != tt.frames || strings.Count(got, `"ahead":3`) != tt.positions {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
@@ -95,9 +96,9 @@ func (g *Gateway) beginReader(ctx context.Context, n *cluster.Node) (*job.Job, e
 // asClient returns a context in which n acts in the name of the client of the request.
 func asClient(ctx context.Context, n *cluster.Node) context.Context {
 	if isOwnNode(ctx) { // The client is n itself, and others see it as alice, not as alice@alice.
-		return n.As(ctx, n.ID().Name, n.ID().UUID)
+		return n.Internal(door.Key{}).As(ctx, n.ID().Name, n.ID().UUID)
 	}
-	return n.As(ctx, web.Caller(ctx), identity.New())
+	return n.Internal(door.Key{}).As(ctx, web.Caller(ctx), identity.New())
 }
 
 // findJob returns the job of this gateway with that whole id, or a problem with status 404.

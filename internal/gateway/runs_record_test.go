@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -54,7 +55,7 @@ func TestRuns_showWhyTheyFailedToTheirReaders(t *testing.T) {
 
 	other := &world{T: t, near: w.node(cluster.Config{Name: "other", Join: w.join})}
 	other.serve(Config{Tokens: people(t)})
-	if err := errors.Join(w.near.Journal().AwaitReports(testkit.Soon(t)), w.near.Close()); err != nil {
+	if err := errors.Join(w.near.Internal(door.Key{}).Journal().AwaitReports(testkit.Soon(t)), w.near.Close()); err != nil {
 		t.Fatal(err)
 	}
 	check(other, "")

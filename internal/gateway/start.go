@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -182,7 +183,7 @@ func (s *start) starter() runs.Starter {
 // outlastClient returns the context in which s queues the run id. It ends only at its own deadline, or with the gateway.
 func (s *start) outlastClient(id identity.UUID) (_ context.Context, stop func()) {
 	ctx := s.g.withOrigin(context.WithoutCancel(s.j.Context()), s.node, true)
-	ctx, stopTimer := context.WithTimeout(s.node.As(ctx, s.j.By, id), endTimeout)
+	ctx, stopTimer := context.WithTimeout(s.node.Internal(door.Key{}).As(ctx, s.j.By, id), endTimeout)
 	// Repeats through a closed node cannot succeed, and at a shared port they would hold up the stop of the server.
 	ctx, cancel := context.WithCancelCause(ctx)
 	unwatch := context.AfterFunc(s.g.closed, func() { cancel(job.StoppingError{Why: errClosed}) })

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -191,7 +192,7 @@ func TestRuns_aFullQueueHasItsOwnType(t *testing.T) {
 	t.Parallel()
 	w := newRegistered(t, Config{Insecure: true})
 	small := queue.Pool{Name: "small", Node: "near", Endpoints: []string{"job"}, MaxQueued: 1}
-	if _, err := queue.ClientOf(w.near.Journal()).Ask(t.Context(), queue.Declare{Pools: []queue.Pool{small}}); err != nil {
+	if _, err := queue.ClientOf(w.near.Internal(door.Key{}).Journal()).Ask(t.Context(), queue.Declare{Pools: []queue.Pool{small}}); err != nil {
 		t.Fatal(err)
 	}
 	w.expect(202, "queued", "POST /v1/actors/small/job", "1", queued)

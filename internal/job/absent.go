@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 const (
@@ -21,12 +23,12 @@ const (
 )
 
 // A Search finds an actor for one job. It waits for a name that has just gone with its node; see
-// [cluster.Node.Expects].
+// the node's Expects.
 type Search struct {
 	Node *cluster.Node
 	Name string
 	// Waits is called when the job begins to wait, for a worker or for the name. It may be nil.
-	Waits func(cluster.Waiting)
+	Waits func(work.Waiting)
 
 	since  time.Time // When the wait for the name has begun.
 	unlist func()    // It is nil unless the job waits for the name.
@@ -41,7 +43,7 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 	// From beginWait to endWait, the node lists the job as waiting for an absent actor.
 	defer s.endWait()
 	// A job that waits for a worker has found its actor, so the wait for the name is over.
-	ctx = cluster.OnWaiting(ctx, func(position cluster.Waiting) {
+	ctx = work.OnWaiting(ctx, func(position work.Waiting) {
 		s.endWait()
 		s.notify(position)
 	})
@@ -66,7 +68,7 @@ func (s *Search) Spread(ctx context.Context, do func(*cluster.Portal) (mayHaveBe
 		// before the wait begins, while unlist is still nil.
 		if s.unlist == nil {
 			// If no registrar answers, the job fails with the original error.
-			isExpected, unasked := s.Node.Expects(ctx, s.Name)
+			isExpected, unasked := s.Node.Internal(door.Key{}).Expects(ctx, s.Name)
 			if !isExpected && unasked == nil && s.isBack(ctx, err) {
 				continue
 			}
@@ -100,8 +102,8 @@ func (s *Search) isBack(ctx context.Context, err error) bool {
 // beginWait lists the job as one that waits for the name, and tells Waits.
 func (s *Search) beginWait(ctx context.Context) {
 	s.since = time.Now()
-	s.unlist = s.Node.ListWaiting(ctx, s.Name)
-	s.notify(cluster.Waiting{Name: s.Name, Jobs: 1})
+	s.unlist = s.Node.Internal(door.Key{}).ListWaiting(ctx, s.Name)
+	s.notify(work.Waiting{Name: s.Name, Jobs: 1})
 }
 
 // endWait stops listing the job as waiting for an absent actor. unlist is nil if the job is not listed.
@@ -112,7 +114,7 @@ func (s *Search) endWait() {
 	}
 }
 
-func (s *Search) notify(position cluster.Waiting) {
+func (s *Search) notify(position work.Waiting) {
 	if s.Waits != nil {
 		s.Waits(position)
 	}
@@ -133,7 +135,7 @@ func suggestsAbsence(err error) bool {
 }
 
 // DescribeWait says why a job waits, for people.
-func DescribeWait(w cluster.Waiting) string {
+func DescribeWait(w work.Waiting) string {
 	if w.Workers == 0 && w.Ahead == 0 {
 		return "waiting for a worker: none runs just now, or their machines are cordoned"
 	}

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
+	workproto "github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 func twice(_ context.Context, n int) (int, error) { return 2 * n, nil }
@@ -34,7 +36,7 @@ func TestRun_waitsForAnActorWhoseNodeRestarts(t *testing.T) {
 				go func() { ended <- w.run(call("calc", "run", "21")) }()
 				time.Sleep(20 * time.Second)
 				w.far = w.cluster.Node("again")
-				done, err := w.far.Starting(w.Context(), "calc")
+				done, err := w.far.Internal(door.Key{}).Starting(w.Context(), "calc")
 				w.must(err)
 				time.Sleep(20 * time.Second)
 				w.spawn("calc", double.Serve(twice))
@@ -69,7 +71,7 @@ func TestRun_keepsWaitingWhenRegistrarsForgetTheName(t *testing.T) {
 		ended := make(chan job.End, 1)
 		go func() { ended <- w.run(call("calc", "run", "21")) }()
 		time.Sleep(30 * time.Second)
-		if isExpected, err := w.near.Expects(w.Context(), "calc"); isExpected || err != nil {
+		if isExpected, err := w.near.Internal(door.Key{}).Expects(w.Context(), "calc"); isExpected || err != nil {
 			w.Errorf("Expects = %t, %v; want that the name is forgotten", isExpected, err)
 		}
 		w.far = w.cluster.Node("again")
@@ -83,7 +85,7 @@ func TestRun_waitsOnlyForExpectedNamesAndNotForEver(t *testing.T) {
 		w.spawn("calc")
 		w.must(w.spawn("ended").Cancel(w.Context(), nil))
 		w.must(w.near.Portal(w.spawn("canceled").ID()).Cancel(w.Context(), nil))
-		w.must(w.far.DrainActor(w.Context(), w.spawn("removed").ID()))
+		w.must(w.far.Internal(door.Key{}).DrainActor(w.Context(), w.spawn("removed").ID()))
 		w.must(w.far.Close())
 		time.Sleep(5 * time.Second)
 		for _, c := range []struct {
@@ -104,7 +106,7 @@ func TestRun_waitsOnlyForExpectedNamesAndNotForEver(t *testing.T) {
 			hasWaited := false
 			work := call(c.actor, "run", "1")
 			work.NoWait = c.noWait
-			work.Waits = func(cluster.Waiting) { hasWaited = true }
+			work.Waits = func(workproto.Waiting) { hasWaited = true }
 			j := w.begin()
 			ctx, stop := context.WithTimeout(j.Context(), c.timeout)
 			end := j.Run(ctx, &work)

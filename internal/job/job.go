@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
@@ -59,10 +60,10 @@ func (j *Job) register(ctx context.Context) (err error) {
 	case ForClient, Canceler:
 		// The work runs in the client's name, and any node can cancel it. A Canceler is a client's request that only
 		// cancels other work.
-		ctx, j.release, err = j.node.BeginRequest(ctx, j.By, j.ID)
+		ctx, j.release, err = j.node.Internal(door.Key{}).BeginRequest(ctx, j.By, j.ID)
 	case Reader:
 		// A reader only observes other work. It uses the client's name, but other nodes cannot find it.
-		ctx = j.node.As(ctx, j.By, j.ID)
+		ctx = j.node.Internal(door.Key{}).As(ctx, j.By, j.ID)
 	case ForNode:
 		// The work keeps the identity that ctx has. j.listed lets lists of jobs show its id while it waits.
 		j.listed.ID = j.ID
@@ -89,7 +90,7 @@ func (j *Job) unregister() {
 // the client by, and forwards a cancel of that request to cancel, until end is called. If the id is in use, it cancels
 // at once. end may be called twice.
 func Cancelable(ctx context.Context, n *cluster.Node, by string, id identity.UUID, cancel context.CancelCauseFunc) (end func()) {
-	request, release, err := n.BeginRequest(context.WithoutCancel(ctx), by, id)
+	request, release, err := n.Internal(door.Key{}).BeginRequest(context.WithoutCancel(ctx), by, id)
 	if err != nil {
 		cancel(err)
 		return func() {}

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -97,7 +98,7 @@ func (r *runner) waitForWorker(ctx context.Context) error {
 	// A gateway that is shutting down (Draining) refuses only work that has to wait, so the watch begins with the wait.
 	unwatch := func() bool { return false }
 	defer func() { unwatch() }()
-	onWait := func(position cluster.Waiting) {
+	onWait := func(position work.Waiting) {
 		if r.work.NoWait {
 			refuse(errNoWorker)
 			return
@@ -176,7 +177,7 @@ func (j *Job) recordCancel(cause error) {
 	defer tracer.Open(j.ctx, &traced, telemetry.ScopeContext)()
 	tracer.Apply(&traced, telemetry.Inject(j.ctx).SpanContext(),
 		telemetry.KeyActorID.String(j.ID.String()), telemetry.KeyRPCMethod.String(j.Actor+"/"+j.Endpoint))
-	j.node.Journal().Add(&journal.Event{
+	j.node.Internal(door.Key{}).Journal().Add(&journal.Event{
 		Kind: journal.CancelReached, Actor: me, Peer: c.Canceller, Endpoint: j.Endpoint,
 		Canceller: c.Canceller, Reason: c.Reason(), Wave: c.Wave, Trace: journal.TraceID(traced.Span[:]),
 	})

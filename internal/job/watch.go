@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
@@ -35,7 +36,7 @@ func (r *runner) watchOutput(ctx context.Context, p *cluster.Portal) (finish fun
 	watching, abort := context.WithCancel(context.WithoutCancel(ctx))
 	detach := context.AfterFunc(ctx, abort)
 	defer detach()
-	node := r.node.Service(p.ID().Node, Service).WithBuffer(cluster.Buffer{Size: watchWindow, Overrun: cluster.OverrunBlocks})
+	node := r.node.Internal(door.Key{}).Service(p.ID().Node, Service).WithBuffer(cluster.Buffer{Size: watchWindow, Overrun: cluster.OverrunBlocks})
 	opened := make(chan *cluster.Parent[cluster.None, Output, cluster.None], 1)
 	var failure error
 	var wg sync.WaitGroup

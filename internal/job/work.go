@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/large"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // DefaultEndpoint is the endpoint of a pool of programs, unless its settings name another.
@@ -37,7 +38,7 @@ type Work struct {
 	// only a program can do the work.
 	Instead func(ctx context.Context) (value.JSON, error)
 	// Waits is called if no worker is free. It must not block, and may be nil.
-	Waits func(cluster.Waiting)
+	Waits func(work.Waiting)
 	// WhileWaiting is called before the search for a worker, and stop after the job. refuse ends that search, but no work
 	// that has begun. WhileWaiting may be nil.
 	WhileWaiting func(refuse context.CancelCauseFunc) (stop func())

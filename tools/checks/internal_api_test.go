@@ -12,9 +12,6 @@ import (
 	"testing"
 )
 
-// internalNotice begins the paragraph that marks a released name which only Tandem's own programs need.
-const internalNotice = "Deprecated: Internal to Tandem."
-
 // A function that neither the manual nor an example shows is likely to serve only our commands.
 func TestAPI_functionsOfClusterAreShownToUsers(t *testing.T) {
 	t.Parallel()
@@ -28,7 +25,7 @@ func TestAPI_functionsOfClusterAreShownToUsers(t *testing.T) {
 	for _, f := range parseWithComments(t, "cluster") {
 		for _, decl := range f.Decls {
 			fn, ok := decl.(*ast.FuncDecl)
-			if !ok || !isPublicFunc(fn) || strings.Contains(fn.Doc.Text(), internalNotice) {
+			if !ok || !isPublicFunc(fn) {
 				continue
 			}
 			if name := fn.Name.Name; !shown[name] && !slices.Contains(unshown, name) {

@@ -55,7 +55,7 @@ var uses = map[string][]string{
 	"server":             libraryAnd("internal/node", "internal/enroll", "internal/registrar", "internal/job"),
 	"cmd":                {"internal/process", "internal/command"},
 
-	"examples":         libraryAnd("builtin", "internal/command", "internal/node", "service", "server", "client"),
+	"examples":         slices.DeleteFunc(libraryAnd("builtin", "service", "server", "client"), isInternal),
 	"e2e":              libraryAnd("builtin", "internal/command", "internal/node", "service", "server", "client"),
 	"internal/testkit": nil,
 
@@ -65,6 +65,9 @@ var uses = map[string][]string{
 }
 
 func libraryAnd(folders ...string) []string { return slices.Concat(library, folders) }
+
+// isInternal reports whether the programs of users, for which the examples stand, cannot import pkg.
+func isInternal(pkg string) bool { return slices.Contains(strings.Split(pkg, "/"), "internal") }
 
 func libraryBelow(folder string) []string {
 	return slices.Clone(library[:slices.Index(library, folder)])
@@ -84,6 +87,9 @@ func mayImport(pkg, dep string) bool {
 	if pkg == "transport/internal/bustest" && dep == "internal/testkit" { // Only tests import either.
 		return true
 	}
+	if folderOf(pkg) == "examples" && isInternal(dep) {
+		return false
+	}
 	return folderOf(dep) == folderOf(pkg) || slices.Contains(uses[folderOf(pkg)], folderOf(dep))
 }
 
@@ -94,7 +100,7 @@ var owners = map[string][]string{
 	"github.com/nats-io/nats.go":        {"transport"},
 	"github.com/nats-io/nats-server":    {"transport/broker", "internal/testkit/external"},
 	"github.com/hashicorp/memberlist":   {"discovery/internal/fake", "discovery", "internal/testkit/sim"},
-	"go.opentelemetry.io/otel/sdk":      {"telemetry/sampling", "internal/node/otelsetup", "worker/otelworker", "examples/peers"},
+	"go.opentelemetry.io/otel/sdk":      {"telemetry/sampling", "internal/node/otelsetup", "worker/otelworker", "examples/peers", "examples/search"},
 	"go.opentelemetry.io/contrib":       {"internal/node/otelsetup"},
 	"go.opentelemetry.io/proto":         {"internal/testkit/otlpsink"},
 	"github.com/danielgtaylor/huma":     {"internal/serve/openapi", "internal/gateway", "internal/registrar/httpapi"},
@@ -111,7 +117,7 @@ var owners = map[string][]string{
 	"github.com/vbauerster/mpb":         {"examples/search"},
 	"github.com/chromedp":               {"internal/testkit/browser"},
 	"go.opentelemetry.io/otel/propagat": {"internal/serve/web", "internal/gateway/backend", "internal/gateway/mcpserver", "internal/command/remote", "internal/gateway", "internal/node/otelsetup", "worker/otelworker"},
-	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers"},
+	"go.opentelemetry.io/otel/exporter": {"internal/node/otelsetup", "examples/peers", "examples/search"},
 	"go.opentelemetry.io/otel":          {"server", "internal/actor/canceltrace", "internal/registrar/daemon", "internal/registrar/httpapi", "internal/registrar/dispatch", "internal/serve/web", "internal/command/remote", "internal/gateway/backend", "telemetry", "cluster", "internal/actor/driver", "internal/actor/observe", "internal/base/logging", "internal/gateway", "internal/gateway/mcpserver", "internal/node/otelsetup", "internal/job/pool", "internal/job/runs", "internal/job/runs/manager", "worker/otelworker", "examples/search", "examples/peers", "internal/actor/engine", "internal/actor/refusals", "internal/job", "internal/job/pool/output", "telemetry/sampling", "internal/registrar/history"},
 	"google.golang.org/protobuf":        {"internal/registrar/history/replica", "internal/testkit/otlpsink"},
 	"github.com/fxamacker/cbor":         {"internal/actor/driver", "discovery", "fault", "internal/protocol/directory", "internal/runproto/goworker", "internal/actor/lease", "internal/actor/staying", "internal/codec/value", "internal/journal", "internal/registrar/history/store", "internal/job/queue"},
@@ -170,6 +176,18 @@ func TestLayers_importsGoDown(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLayers_examplesImportOnlyWhatUsersCan(t *testing.T) {
+	t.Parallel()
+	for dep, want := range map[string]bool{
+		"cluster": true, "transport/broker": true,
+		"internal/node/otelsetup": false, "internal/base/must": false, "transport/internal/bustest": false,
+	} {
+		if got := mayImport("examples/search", dep); got != want {
+			t.Errorf("an example may import %s: %t, want %t", dep, got, want)
+		}
+	}
 }
 
 // Go forbids a cycle of packages, but not one of folders.

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // An attempt takes the step of one job. Only a job that has certainly not begun gets a second one.
@@ -69,7 +69,7 @@ func (r *runner) execute(ctx context.Context, a *attempt) {
 		}
 	}
 	job.OnOutage = r.tryNote
-	job.OnWait = func(position cluster.Waiting) {
+	job.OnWait = func(position work.Waiting) {
 		stopWaiting()
 		isWaiting = true
 		r.change(func(w *window) { w.waits(position.Workers, position.Ahead) })

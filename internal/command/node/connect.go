@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/remote"
@@ -102,7 +103,7 @@ func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx 
 	}
 	if !usesGateway {
 		return c.withNode(cmd, service, func(ctx context.Context, n *cluster.Node) error {
-			registrars := queue.ClientOf(n.Journal())
+			registrars := queue.ClientOf(n.Internal(door.Key{}).Journal())
 			finder := weblink.Watch(registrars.Bus, registrars.Realm)
 			defer finder.Close()
 			c.findLinks = func() weblink.Base { return finder.Address().Base }

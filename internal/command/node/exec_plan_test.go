@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -111,7 +112,7 @@ func (u *batchUser) queueChild(parent, script string) string {
 	}
 	defer n.Close()
 	spec := job.Spec{Endpoint: "run", Program: &job.ExecArgs{Args: [][]byte{[]byte(script)}}, NoInput: true, Unattended: runs.Forever, Parent: list.Runs[0].ID}
-	run, err := runs.Starter{Node: n}.Queue(n.As(testkit.Soon(u), list.Runs[0].By, identity.New()), "sh", spec)
+	run, err := runs.Starter{Node: n}.Queue(n.Internal(door.Key{}).As(testkit.Soon(u), list.Runs[0].By, identity.New()), "sh", spec)
 	if err != nil {
 		u.Fatal(err)
 	}

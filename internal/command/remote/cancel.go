@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -71,7 +72,7 @@ func (c *joined) CancelActor(ctx context.Context, name string, all bool, why api
 			return Canceled{}, classifiedError{err, ErrNoMatch}
 		}
 	}
-	if _, err := c.node.FindHolder(ctx, name); errors.Is(err, cluster.ErrNotFound) {
+	if _, err := c.node.Internal(door.Key{}).FindHolder(ctx, name); errors.Is(err, cluster.ErrNotFound) {
 		return Canceled{}, cli.Errorf(cli.NotFound, hintNear(ctx, c.node, name, "tandem cancel"), "%w", classifiedError{err, ErrNoMatch})
 	} else if err != nil {
 		return Canceled{}, err

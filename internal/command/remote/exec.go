@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // An execution is a job in progress.
@@ -191,7 +192,7 @@ func (e *execution) print(v value.JSON, more bool) error {
 const noteAfter = time.Second
 
 // noteWait tells the user that the work has not begun because no worker is free.
-func (e *execution) noteWait(w cluster.Waiting) {
+func (e *execution) noteWait(w work.Waiting) {
 	line := job.DescribeWait(w)
 	if w.Workers == 0 {
 		line += e.queueHint()

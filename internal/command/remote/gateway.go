@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/codec/value"
@@ -20,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
@@ -292,7 +292,7 @@ func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, st
 		}
 		switch f.Type {
 		case "heartbeat":
-			position := cluster.Waiting{Ahead: f.Waiting.Ahead, Busy: f.Waiting.Busy, Workers: f.Waiting.Workers}
+			position := work.Waiting{Ahead: f.Waiting.Ahead, Busy: f.Waiting.Busy, Workers: f.Waiting.Workers}
 			if e.OnWait != nil {
 				e.OnWait(position)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -129,7 +130,7 @@ func (c *joined) runJob(ctx context.Context, e *execution) (end job.End) {
 			}
 		}
 		w.Parent = parent.Last(w.Ancestors)
-		ctx = c.node.As(ctx, name, id)
+		ctx = c.node.Internal(door.Key{}).As(ctx, name, id)
 	}
 	if e.Queue {
 		if err := e.announce(id); err != nil {
@@ -212,7 +213,7 @@ const suggestTimeout = 300 * time.Millisecond
 func hintNear(ctx context.Context, n *cluster.Node, name, command string) string {
 	ctx, stop := context.WithTimeout(ctx, suggestTimeout)
 	defer stop()
-	names, _ := n.Names(ctx) // Without names, the hint only lacks a suggestion.
+	names, _ := n.Internal(door.Key{}).Names(ctx) // Without names, the hint only lacks a suggestion.
 	if near := cli.Nearest(name, names); near != "" && near != name {
 		return "did you mean " + cli.Line(command, near) + "? or " + HintNames
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
 )
@@ -19,7 +20,7 @@ type streams struct {
 
 // noteWaiting tells the user if the job still waits for a worker.
 func (s *streams) noteWaiting() {
-	for _, w := range s.node.Waiting() {
+	for _, w := range s.node.Internal(door.Key{}).Waiting() {
 		s.noteWait(w)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/propagation"
 
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/tied"
@@ -46,7 +47,7 @@ func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, f
 	c.locateParent = sync.OnceValues(func() ([]journal.Target, error) {
 		limited, stop := context.WithTimeout(context.Background(), idTimeout)
 		defer stop()
-		return n.Locate(limited, job.ID.String())
+		return n.Internal(door.Key{}).Locate(limited, job.ID.String())
 	})
 	watcher := new(parent.Watcher)
 	limited := ctx
@@ -61,7 +62,7 @@ func (c *joined) WithParent(ctx context.Context, isRun bool) (context.Context, f
 	}
 	ctx = work.WithLineage(ctx, string(c.lineage))
 	bound, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	tie := watcher.Tie(n.As(ctx, n.ID().Name, n.ID().UUID), n, job, cancel)
+	tie := watcher.Tie(n.Internal(door.Key{}).As(ctx, n.ID().Name, n.ID().UUID), n, job, cancel)
 	// A pool signals the processes of a canceled job, and the signal may overtake the cancel.
 	unwatch := context.AfterFunc(ctx, func() { cancel(tie.Cause(context.Cause(ctx))) })
 	return bound, func() { unwatch(); tie.Close(); cancel(nil) }

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 func TestExec_withoutAMachinePointsToTheQueue(t *testing.T) {
@@ -24,7 +25,7 @@ func TestExec_withoutAMachinePointsToTheQueue(t *testing.T) {
 		var line string
 		e := &execution{Job: tt.job}
 		e.Note = func(text string) { line = text }
-		e.noteWait(cluster.Waiting{Jobs: 1})
+		e.noteWait(work.Waiting{Jobs: 1})
 		failure, _ := errors.AsType[*cli.Error](e.refused(job.CodeActorNotFound, false, cluster.ErrNotFound, hints{actor: HintNames}))
 		if strings.Contains(line, "--queue") != tt.want || strings.Contains(failure.Hint, "--queue") != tt.want {
 			t.Errorf("%s: the line is %q, and the hint %q", name, line, failure.Hint)

@@ -10,7 +10,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/command/transfer"
@@ -20,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
@@ -129,7 +129,7 @@ type Job struct {
 	OnOutage func(line string)
 	// OnWait is called if the job has to wait for a worker, and OnBegin when it is known to have one. They run on the
 	// goroutine of [Exec], and may be nil.
-	OnWait  func(cluster.Waiting)
+	OnWait  func(work.Waiting)
 	OnBegin func()
 	// OnRun is called in the same way when the job has become a run, which may be queued.
 	OnRun func()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -105,7 +106,7 @@ func (m *Mode) CheckID(ctx context.Context, n *cluster.Node) error {
 		return refuseID("a job cannot choose the id of a run").WithHint(useKey + ", or " + grant.HintOwner)
 	}
 	if !m.Queue { // The dispatcher keeps ids unique, also those of runs that it does not queue.
-		_, err := queue.ClientOf(n.Journal()).Ask(ctx, queue.Ping{})
+		_, err := queue.ClientOf(n.Internal(door.Key{}).Journal()).Ask(ctx, queue.Ping{})
 		if errors.Is(err, queue.ErrNoQueue) {
 			return refuseID("these registrars keep no queue, so a run cannot have an id of your choice").WithHint(useKey)
 		}

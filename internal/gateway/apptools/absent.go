@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // A recent is the version of a pool's tools that was served last. They can be called while the node of the pool
@@ -33,7 +34,7 @@ func (w *Watcher) updateRecent(ctx context.Context, n *cluster.Node) {
 			continue
 		}
 		if running, _ := query(ctx, n, pool); len(running) == 0 {
-			r.isAbsent, _ = n.Expects(ctx, pool) // Without a registrar, no call would wait.
+			r.isAbsent, _ = n.Internal(door.Key{}).Expects(ctx, pool) // Without a registrar, no call would wait.
 			if r.isAbsent {
 				r.seen = now
 			}

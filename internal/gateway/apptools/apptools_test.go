@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/simcluster"
@@ -202,7 +203,7 @@ func TestWatcher_limitsAllAnnouncementsTogether(t *testing.T) {
 func TestAnnouncer_answersOnlyNodes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.serve("p", textOf("p", "1", "a"))
-		ctx := w.node.As(w.Context(), "alice", identity.New())
+		ctx := w.node.Internal(door.Key{}).As(w.Context(), "alice", identity.New())
 		actor, err := w.node.Find(ctx, Name)
 		if err != nil {
 			w.Fatal(err)

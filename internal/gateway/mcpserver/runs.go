@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -85,7 +86,7 @@ func (c *toolCall) startRun(ctx context.Context) (*mcp.CallToolResult, error) {
 		w.Label = c.tool.Listed.Name
 	}
 	// A run needs a new id that begins with the time. The id of a call may be a hash.
-	ctx = c.node.As(ctx, c.by, identity.New())
+	ctx = c.node.Internal(door.Key{}).As(ctx, c.by, identity.New())
 	client := runs.Attacher{Node: c.node}
 	run, end := c.startOrQueue(ctx, w)
 	if end.Err != nil {

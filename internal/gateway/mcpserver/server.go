@@ -162,7 +162,7 @@ func (s *Server) cancelCall(x *exchange, m *envelope) {
 			}
 		}
 	}
-	ctx = x.node.As(ctx, web.Caller(ctx), cancellerOf(id))
+	ctx = x.node.Internal(door.Key{}).As(ctx, web.Caller(ctx), cancellerOf(id))
 	// Search in the background if possible, because some clients send nothing else until they are answered.
 	if !s.background.Go(ctx, func(ctx context.Context) { search(ctx, cancelPauses...) }) {
 		search(ctx, 0)

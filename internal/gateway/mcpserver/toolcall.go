@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/mcphost"
@@ -21,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/journal"
+	workproto "github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -137,7 +139,7 @@ func (s *Server) watchLateCancel(c *toolCall) {
 		s.calls.answered(c.id, nil)
 		return
 	}
-	request, end, err := c.node.BeginRequest(context.WithoutCancel(c.job.Context()), c.by, c.id)
+	request, end, err := c.node.Internal(door.Key{}).BeginRequest(context.WithoutCancel(c.job.Context()), c.by, c.id)
 	if err != nil { // The client has used the id again.
 		return
 	}
@@ -171,6 +173,6 @@ func canceledBy(ctx context.Context) error {
 }
 
 // waits reports the position of the call in the queue as progress.
-func (c *toolCall) waits(w cluster.Waiting) {
+func (c *toolCall) waits(w workproto.Waiting) {
 	c.all.setProgress(job.DescribeWait(w))
 }

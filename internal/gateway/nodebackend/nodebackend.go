@@ -42,7 +42,7 @@ func (b nodeBackend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 	if identity.CheckName(r.Owner) != nil { // It becomes part of a subject, whose length is limited.
 		return runapi.Fail(runapi.Misuse, "%.40q is no name of an owner", r.Owner)
 	}
-	q, self := queue.ClientOf(b.node.Journal()), b.node.ID().Node.UUID
+	q, self := queue.ClientOf(b.node.Internal(door.Key{}).Journal()), b.node.ID().Node.UUID
 	if b.isForMachines {
 		access, err := owners.Ask(ctx, q.Bus, q.Realm, self, r.Owner)
 		if err != nil {

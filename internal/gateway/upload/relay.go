@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -32,7 +33,7 @@ type destination struct {
 // Serve lets other gateways send input to the requests of the gateway on n. find returns the work of the request with
 // that id, if the client by has sent it. explain converts the errors of both.
 func Serve(n *cluster.Node, find func(id identity.UUID, by string) (Work, error), explain func(error) *web.Problem) error {
-	return n.Offer(service, relayInput.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, job.Input, cluster.None], to destination) ([]byte, error) {
+	return n.Internal(door.Key{}).Offer(service, relayInput.Serve(func(ctx context.Context, c *cluster.Child[cluster.None, job.Input, cluster.None], to destination) ([]byte, error) {
 		if err := c.Started(ctx, cluster.None{}); err != nil {
 			return nil, err
 		}
@@ -60,7 +61,7 @@ type Relay struct {
 }
 
 // Find returns the request with that id: its name is that of its client, and its node that of its gateway. The request
-// may have ended. The errors are those of [cluster.Node.Locate].
+// may have ended. The errors are those of the node's Locate.
 func (r *Relay) Find(ctx context.Context, n *cluster.Node, id identity.UUID) (identity.ActorID, error) {
 	r.mu.Lock()
 	request, ok := r.known[id]
@@ -68,7 +69,7 @@ func (r *Relay) Find(ctx context.Context, n *cluster.Node, id identity.UUID) (id
 	if ok {
 		return request, nil
 	}
-	found, err := n.Locate(ctx, id.String())
+	found, err := n.Internal(door.Key{}).Locate(ctx, id.String())
 	if err != nil {
 		return request, err
 	}
@@ -91,7 +92,7 @@ var errEnded = errors.New("the other gateway has ended the upload")
 // messages.
 func Remote(n *cluster.Node, request identity.ActorID) Work {
 	return func(ctx context.Context, isPartial bool, send func(context.Context, job.Sink) error) error {
-		p := n.Service(request.Node, service)
+		p := n.Internal(door.Key{}).Service(request.Node, service)
 		to := destination{request.UUID, request.Name, isPartial}
 		refusal, err := relayInput.Open(ctx, p, to, func(ctx context.Context, s *cluster.Parent[job.Input, cluster.None, []byte], _ cluster.None) error {
 			var wg sync.WaitGroup

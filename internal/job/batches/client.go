@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -28,7 +29,7 @@ type Client struct {
 // ClientOf returns the client of n.
 func ClientOf(n *cluster.Node) Client {
 	client := runs.Client{Node: n}
-	return Client{Finder{List: client.List, Owns: client.Owns, checkReach: client.CheckReach, Queue: queue.ClientOf(n.Journal())}, n}
+	return Client{Finder{List: client.List, Owns: client.Owns, checkReach: client.CheckReach, Queue: queue.ClientOf(n.Internal(door.Key{}).Journal())}, n}
 }
 
 // A Change pauses or resumes a batch, or sets its limit. A nil field changes nothing.
@@ -131,7 +132,7 @@ func (c Client) stopAdding(ctx context.Context, s Selection, reason string) bool
 	limited, stop := context.WithTimeout(ctx, locateTimeout)
 	defer stop()
 	// Locate finds the work with that id. It fails in the usual case that there is none.
-	targets, _ := c.node.Locate(limited, s.ID.String())
+	targets, _ := c.node.Internal(door.Key{}).Locate(limited, s.ID.String())
 	// The command appears as a request. If s is limited to one owner (OnlyBy), it must be that owner's.
 	isOther := func(t journal.Target) bool {
 		return !t.IsRequest() || s.OnlyBy != "" && !journal.IsOwnedBy(t.Opener.Name, s.OnlyBy)

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -423,7 +424,7 @@ func (x *retrier) queue(ctx context.Context, ended, id identity.UUID) (run journ
 	}
 	// Clients send their keys in HTTP headers, which cannot have a zero byte, so no key collides with this one.
 	spec.SetKey(job.Owner(old.By), "\x00repeat "+old.ID.String(), queue.RequestHashes{sha256.Sum256(old.ID[:])})
-	ctx = x.client.Node.As(ctx, old.By, id)
+	ctx = x.client.Node.Internal(door.Key{}).As(ctx, old.By, id)
 	run, err = x.client.Starter().Queue(ctx, old.Actor.Name, spec)
 	// The queue refuses children of a canceled parent. That cancel was not aimed at this retry, so the parent is
 	// dropped.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -110,7 +111,7 @@ func (c Client) Report(ctx context.Context, q Query) (Report, error) {
 
 func (c Client) ask(ctx context.Context, q question) (a answer, err error) {
 	q.ID, q.Query.Reach = identity.New(), grant.ReachOf(ctx)
-	if err := topic.Ask(ctx, queue.ClientOf(c.Node.Journal()), q, &a); errors.Is(err, cluster.ErrUnreachable) {
+	if err := topic.Ask(ctx, queue.ClientOf(c.Node.Internal(door.Key{}).Journal()), q, &a); errors.Is(err, cluster.ErrUnreachable) {
 		return answer{}, fmt.Errorf("%w; the servers are down, or too old to group failures", err)
 	} else if err != nil {
 		return answer{}, err

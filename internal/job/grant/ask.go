@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/hedge"
@@ -70,7 +71,7 @@ func Serve(bus hedge.Bus, realm string, tokens *keys.TokenSet) error {
 
 // Provide makes the gateway of n answer for its tokens, until n closes.
 func Provide(n *cluster.Node, tokens *keys.TokenSet) error {
-	return n.Offer(service, askStanding.Serve(func(_ context.Context, request []byte) ([]byte, error) { return answer(tokens, request), nil }))
+	return n.Internal(door.Key{}).Offer(service, askStanding.Serve(func(_ context.Context, request []byte) ([]byte, error) { return answer(tokens, request), nil }))
 }
 
 // A source answers questions. Its answer is [keys.Unsure] if it cannot be reached.
@@ -88,7 +89,7 @@ type nodeSource struct{ node *cluster.Node }
 func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
-	registrars := queue.ClientOf(s.node.Journal())
+	registrars := queue.ClientOf(s.node.Internal(door.Key{}).Journal())
 	return parseStanding(hedge.Ask(ctx, registrars.Bus, subject(registrars.Realm), queue.Marshal(q), askSlow))
 }
 
@@ -97,7 +98,7 @@ func (s nodeSource) askRegistrar(ctx context.Context, q question) keys.Standing 
 func (s nodeSource) askAllRegistrars(ctx context.Context, q question) keys.Standing {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
-	registrars := queue.ClientOf(s.node.Journal())
+	registrars := queue.ClientOf(s.node.Internal(door.Key{}).Journal())
 	return parseStanding(registrars.Bus.Request(ctx, subject(registrars.Realm)+hedge.ToAll, queue.Marshal(q)))
 }
 
@@ -107,6 +108,6 @@ func (s nodeSource) askGateway(ctx context.Context, node identity.UUID, q questi
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	// The short grace keeps a silent gateway from delaying the return long after the timeout.
-	gateway := s.node.Service(identity.NodeID{Name: "gateway", UUID: node}, service).WithCancelGrace(askSlow)
+	gateway := s.node.Internal(door.Key{}).Service(identity.NodeID{Name: "gateway", UUID: node}, service).WithCancelGrace(askSlow)
 	return parseStanding(askStanding.Call(ctx, gateway, queue.Marshal(q)))
 }

@@ -16,13 +16,13 @@ func CheckName(ctx context.Context, n *cluster.Node, q queue.NameQuestion) error
 	if !n.Internal(door.Key{}).HasKeys() {
 		return nil
 	}
-	return queue.ClientOf(n.Journal()).CheckName(ctx, n.ID().Node.UUID, q)
+	return queue.ClientOf(n.Internal(door.Key{}).Journal()).CheckName(ctx, n.ID().Node.UUID, q)
 }
 
 // Believes is [queue.Client.Believes]. A node believes itself.
 func Believes(ctx context.Context, n *cluster.Node, q queue.NameQuestion) bool {
 	self := n.ID().Node.UUID
-	return q.Asker == self || !n.Internal(door.Key{}).HasKeys() || queue.ClientOf(n.Journal()).Believes(ctx, self, q)
+	return q.Asker == self || !n.Internal(door.Key{}).HasKeys() || queue.ClientOf(n.Internal(door.Key{}).Journal()).Believes(ctx, self, q)
 }
 
 // CheckCaller is [CheckName] for the caller of the endpoint that runs in ctx. A caller on n itself passes, because its request

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // service is the name under which a node offers these endpoints.
@@ -65,13 +66,13 @@ func (c *Carrier) Add(callers Callers) {
 func (c *Carrier) Provide(n *cluster.Node, limit func(actor identity.UUID) int) error {
 	c.node = n
 	tellLimit := func(_ context.Context, actor identity.UUID) (int, error) { return limit(actor), nil }
-	return n.Offer(service, askLimit.Serve(tellLimit), c.fetchEndpoint(), c.deliverEndpoint().WithBuffer(inFlight))
+	return n.Internal(door.Key{}).Offer(service, askLimit.Serve(tellLimit), c.fetchEndpoint(), c.deliverEndpoint().WithBuffer(inFlight))
 }
 
 // Limit returns the size of the largest argument that an actor fetches. It is 0 if the actor fetches none, or its node
 // does not say.
 func Limit(ctx context.Context, n *cluster.Node, actor identity.ActorID) int {
-	limit, _ := askLimit.Call(ctx, n.Service(actor.Node, service), actor.UUID) // The call that follows reports a lost node.
+	limit, _ := askLimit.Call(ctx, n.Internal(door.Key{}).Service(actor.Node, service), actor.UUID) // The call that follows reports a lost node.
 	return limit
 }
 
@@ -145,7 +146,7 @@ func (c *Carrier) Fetch(ctx context.Context, limit int, receive func(context.Con
 		}
 		return receive(ctx, v)
 	}
-	caller := c.node.Service(state.Peer.Node, service).WithBuffer(inFlight)
+	caller := c.node.Internal(door.Key{}).Service(state.Peer.Node, service).WithBuffer(inFlight)
 	_, err := fetch.Open(ctx, caller, state.Peer.UUID, func(ctx context.Context, _ *cluster.Parent[cluster.None, []byte, cluster.None], size int) error {
 		if size <= 0 || size > limit {
 			return fmt.Errorf("it has %d bytes, and the limit is %d", size, limit)
@@ -179,7 +180,7 @@ func (c *Carrier) Deliver(ctx context.Context, v *Value) (whole []byte, err erro
 		return v.Whole(ctx)
 	}
 	isTaken := false
-	caller := c.node.Service(state.Peer.Node, service)
+	caller := c.node.Internal(door.Key{}).Service(state.Peer.Node, service)
 	_, err = deliver.Open(ctx, caller, announcement{state.Peer.UUID, v.size}, func(ctx context.Context, s *cluster.Parent[[]byte, cluster.None, cluster.None], takes bool) error {
 		isTaken = takes
 		if !takes {

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 )
 
@@ -236,7 +237,7 @@ func (t *Table) ask(nodes []identity.NodeID) []*poolView {
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		// The short grace keeps a silent node from delaying the scan beyond the timeout.
-		p := t.node.Service(node, waitsService).WithCancelGrace(minPause)
+		p := t.node.Internal(door.Key{}).Service(node, waitsService).WithCancelGrace(minPause)
 		wg.Go(func() { answers[i], _ = listWaits.Call(ctx, p, cluster.None{}) })
 	}
 	wg.Wait()

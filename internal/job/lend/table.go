@@ -22,6 +22,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
@@ -106,7 +107,7 @@ type Table struct {
 func Provide(n *cluster.Node, take func(Loan, Hold)) (*Table, error) {
 	t := &Table{node: n, take: take, changed: make(chan struct{}, 1), byWork: map[identity.UUID][]*Wait{}}
 	list := func(context.Context, cluster.None) ([]*poolView, error) { return describe(t.copyWaits()), nil }
-	if err := errors.Join(n.Offer(waitsService, listWaits.Serve(list)), n.Offer(loansService, t.loanEndpoint())); err != nil {
+	if err := errors.Join(n.Internal(door.Key{}).Offer(waitsService, listWaits.Serve(list)), n.Internal(door.Key{}).Offer(loansService, t.loanEndpoint())); err != nil {
 		return nil, err
 	}
 	t.life, t.end = context.WithCancel(context.Background())
@@ -132,7 +133,7 @@ func (t *Table) borrow(ctx context.Context, l Loan, held func()) (hasBegun bool,
 		return t.lend(ctx, l, held)
 	}
 	// The grace limits how long a cancel waits for a silent node.
-	p := t.node.Service(node, loansService).WithCancelGrace(askTimeout)
+	p := t.node.Internal(door.Key{}).Service(node, loansService).WithCancelGrace(askTimeout)
 	return borrow.Open(ctx, p, l, func(ctx context.Context, c *cluster.Parent[cluster.None, bool, bool], _ cluster.None) error {
 		// Each message says that a worker is reserved.
 		for _, err := range c.All(ctx) {

@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 )
 
@@ -64,7 +65,7 @@ type entry struct {
 // ask for their ancestors.
 func Provide(n *cluster.Node) (*Jobs, error) {
 	j := &Jobs{byID: make(map[identity.UUID]*entry)}
-	return j, errors.Join(n.Offer(service, j.watchEndpoint()), n.Offer(lineageService, askLineage.Serve(j.lineage)))
+	return j, errors.Join(n.Internal(door.Key{}).Offer(service, j.watchEndpoint()), n.Internal(door.Key{}).Offer(lineageService, askLineage.Serve(j.lineage)))
 }
 
 // Add adds the endpoint that runs in ctx as the job id, until Remove is called. It replaces an earlier job with that

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -83,7 +84,7 @@ func (j *Jobs) lineage(_ context.Context, id identity.UUID) (lineage, error) {
 // [cluster.ErrUnreachable].
 func (w *Watcher) Lineage(ctx context.Context, n *cluster.Node, job Job, by string) (journal.Lineage, error) {
 	// The node asks in its own name, so that the lookup does not count as work of the client.
-	ctx, stop := context.WithTimeout(n.As(ctx, n.ID().Name, n.ID().UUID), lineageTimeout)
+	ctx, stop := context.WithTimeout(n.Internal(door.Key{}).As(ctx, n.ID().Name, n.ID().UUID), lineageTimeout)
 	defer stop()
 	l, err := w.findLineage(ctx, n, job)
 	first := err // A later error may say only that the time is up.
@@ -128,7 +129,7 @@ func (w *Watcher) findLineage(ctx context.Context, n *cluster.Node, job Job) (li
 // with the name of the job's node did not answer, or the search was incomplete. Silent nodes with other names cannot
 // have the job, and are ignored.
 func search(ctx context.Context, n *cluster.Node, job Job) (*journal.Target, error) {
-	registrars := queue.ClientOf(n.Journal())
+	registrars := queue.ClientOf(n.Internal(door.Key{}).Journal())
 	found, err := journal.Locate(ctx, registrars.Bus, registrars.Realm, job.ID.String())
 	switch {
 	case err != nil:
@@ -146,5 +147,5 @@ func search(ctx context.Context, n *cluster.Node, job Job) (*journal.Target, err
 
 // lineagesOf returns the service of node. A call that is canceled hardly waits for a node that does not answer.
 func lineagesOf(n *cluster.Node, node identity.NodeID) *cluster.Portal {
-	return n.Service(node, lineageService).WithCancelGrace(deathTimeout)
+	return n.Internal(door.Key{}).Service(node, lineageService).WithCancelGrace(deathTimeout)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/simcluster"
@@ -67,7 +68,7 @@ func inScene(t *testing.T, test func(s *scene)) {
 
 // request returns the ctx of a request that job has sent, and its tie.
 func (s *scene) request(job Job) (context.Context, *Tie) {
-	ctx, cancel := context.WithCancelCause(s.gate.As(s.Context(), "bob", identity.New()))
+	ctx, cancel := context.WithCancelCause(s.gate.Internal(door.Key{}).As(s.Context(), "bob", identity.New()))
 	tie := s.watcher.Tie(ctx, s.gate, job, cancel)
 	s.Cleanup(func() { tie.Close() })
 	return ctx, tie
@@ -94,7 +95,7 @@ func TestLineage_needsOnlyTheNodeOfItsJob(t *testing.T) {
 	inScene(t, func(s *scene) {
 		other := s.network.Node("other")
 		// The registrar of this cluster cannot search for ids.
-		locator := journal.Locator{Bus: queue.ClientOf(s.far.Journal()).Bus, Known: func() ([]identity.NodeID, []identity.ActorID) {
+		locator := journal.Locator{Bus: queue.ClientOf(s.far.Internal(door.Key{}).Journal()).Bus, Known: func() ([]identity.NodeID, []identity.ActorID) {
 			return []identity.NodeID{s.far.ID().Node, other.ID().Node}, nil
 		}}
 		stop, err := locator.Serve()

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
@@ -115,7 +116,7 @@ func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
 	if node != (identity.NodeID{}) && t.watchAt(ctx, n, node, job.ID) {
 		return
 	}
-	found, err := n.Locate(ctx, job.ID.String())
+	found, err := n.Internal(door.Key{}).Locate(ctx, job.ID.String())
 	// Without an error, Locate returns at least one match.
 	if err != nil || found[0].Context != job.ID || found[0].Actor.Node == node {
 		return
@@ -150,7 +151,7 @@ func (w *Watcher) remember(node identity.NodeID) {
 // another node. If the job is canceled or fails, the cause is stored in t.cancel.
 func (t *Tie) watchAt(ctx context.Context, n *cluster.Node, node identity.NodeID, id identity.UUID) (isSettled bool) {
 	// A node that does not answer must not hold up the end of the request.
-	p := n.Service(node, service).WithCancelGrace(askTimeout)
+	p := n.Internal(door.Key{}).Service(node, service).WithCancelGrace(askTimeout)
 	packed, err := watch.Open(ctx, p, id, func(ctx context.Context, c *cluster.Parent[cluster.None, cluster.None, []byte], owner *string) error {
 		// The first reply is the job's owner, or nil if the node has no such job.
 		if isSettled = owner != nil; !isSettled {
@@ -203,7 +204,7 @@ func recordCancel(ctx context.Context, n *cluster.Node, c *cluster.Canceled, cal
 		e.Origin = first.Canceller
 		e.OriginReason = first.Reason()
 	}
-	n.Journal().Add(&e)
+	n.Internal(door.Key{}).Journal().Add(&e)
 }
 
 // Cause returns the cause with which to cancel a request whose client has left or asks for that: the parent's cancel if

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -30,7 +31,7 @@ func TestBacklog_waitsForEveryPool(t *testing.T) {
 	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 1}, pools)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	all, stop := context.WithCancel(c.client.As(t.Context(), "other", identity.New()))
+	all, stop := context.WithCancel(c.client.Internal(door.Key{}).As(t.Context(), "other", identity.New()))
 	defer stop()
 	one, free := context.WithCancel(all)
 	defer free()
@@ -82,7 +83,7 @@ func TestBacklog_sharesAnItem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := c.client.As(t.Context(), "old", identity.New())
+	old := c.client.Internal(door.Key{}).As(t.Context(), "old", identity.New())
 	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
 	if _, err := queueTask.Open(old, to, spread.Ask{Queues: 1, Waited: time.Hour}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
 		c.stop()
@@ -118,14 +119,14 @@ func TestBacklog_revokesAJobThatWaits(t *testing.T) {
 	start := func(file string) (identity.UUID, chan error) {
 		id, done := identity.New(), make(chan error, 1)
 		wg.Go(func() {
-			_, err := shell.Open(c.client.As(t.Context(), "ann", id), to, Run{Args: []string{"cd " + c.dir + "; " + hold(file)}},
+			_, err := shell.Open(c.client.Internal(door.Key{}).As(t.Context(), "ann", id), to, Run{Args: []string{"cd " + c.dir + "; " + hold(file)}},
 				func(context.Context, *cluster.Parent[cluster.None, string, any], any) error { return nil })
 			done <- err
 		})
 		return id, done
 	}
 	revoke := func(by string, id identity.UUID) {
-		if _, err := backlogTask.Open(c.client.As(t.Context(), by, identity.New()), to, spread.Demand{Revoke: &id},
+		if _, err := backlogTask.Open(c.client.Internal(door.Key{}).As(t.Context(), by, identity.New()), to, spread.Demand{Revoke: &id},
 			func(context.Context, *cluster.Parent[spread.Demand, spread.Status, cluster.None], spread.Status) error {
 				return nil
 			}); err != nil {
@@ -224,7 +225,7 @@ func BenchmarkBacklog(b *testing.B) {
 				for b.Loop() {
 					crowd.pileUp(pools, jobs, func(i int) (err error) {
 						if !c.isDirect {
-							return crowd.double(crowd.client.As(b.Context(), fmt.Sprint("owner", i%4), identity.New()))
+							return crowd.double(crowd.client.Internal(door.Key{}).As(b.Context(), fmt.Sprint("owner", i%4), identity.New()))
 						}
 						_, err = double.Call(b.Context(), pools[i%len(pools)], 1)
 						return err

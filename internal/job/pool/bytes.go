@@ -8,7 +8,9 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/actor/driver"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/archive"
 	"github.com/tandem-actors/tandem/internal/process"
@@ -67,7 +69,7 @@ func (s served) acceptProgram(ctx context.Context, opener *byteOpener, arg jobs.
 	run := &program{args: args, env: environ(arg.Env), dir: arg.Dir, client: c, merge: arg.Merge, sendsStderr: true}
 	err = s.pool.schedule(&job{ctx: ctx, endpoint: s.name, program: run})
 	if c.failure != nil && !errors.As(err, new(*attempt.Snooze)) {
-		cluster.ReportFailure(ctx, c.failure)
+		driver.ReportFailure(ctx, fault.Sane(c.failure))
 	}
 	return c.exit, err
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
@@ -27,7 +28,7 @@ import (
 // guard returns the ctx for a job with these deadlines. Unless d has another Cancel, the guard cancels that ctx.
 func (s *fixture) guard(d Deadlines) (context.Context, *Guard) {
 	id := identity.New()
-	ctx, cancel := context.WithCancelCause(s.near.As(s.ctx(), "ann", id))
+	ctx, cancel := context.WithCancelCause(s.near.Internal(door.Key{}).As(s.ctx(), "ann", id))
 	s.Cleanup(func() { cancel(nil) })
 	if d.Cancel == nil {
 		d.Cancel = cancel

@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -121,7 +122,7 @@ func TestPool_J08_J11_stubbornJobsClimbTheLadder(t *testing.T) {
 // which ended its worker.
 func (s *fixture) wantSteps(want ...string) {
 	s.Helper()
-	events := s.near.Journal().Events()
+	events := s.near.Internal(door.Key{}).Journal().Events()
 	i := slices.IndexFunc(events, func(e journal.Event) bool { return e.Kind == journal.CancelReached })
 	if i < 0 {
 		s.Fatalf("nobody was canceled: %+v", events)

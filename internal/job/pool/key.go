@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/pool/scheduler"
 	"github.com/tandem-actors/tandem/internal/process"
@@ -111,7 +112,7 @@ func (k *Keyed) newKey(ctx context.Context, n *cluster.Node) (*keyWorker, error)
 	w.pool = newPool(s, k.group, k.log.With(slog.String("actor", w.actor.Name)))
 	w.pool.entity = w
 	w.pool.meter = k.meter
-	w.pool.reporter = reporter{journal: n.Journal(), node: n, actor: w.actor}
+	w.pool.reporter = reporter{journal: n.Internal(door.Key{}).Journal(), node: n, actor: w.actor}
 	return w, nil
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/simcluster"
@@ -55,7 +56,7 @@ func (s *keyFixture) host(n *cluster.Node, cfg Config) *Keyed {
 		cancel()
 		_ = k.Close(now, errors.New("the test is over")) // Only survivors are an error.
 	})
-	if _, err := n.AddKind(s.ctx, k.Kind()); err != nil {
+	if _, err := n.Internal(door.Key{}).AddKind(s.ctx, k.Kind()); err != nil {
 		s.Fatal(err)
 	}
 	return k
@@ -150,7 +151,7 @@ func TestKeyed_ownersHaveTheirOwnKeys(t *testing.T) {
 	s := openKeys(t)
 	n := s.Node("a")
 	k := s.host(n, Config{Allow: []string{"alice", "bob"}}.as("worker"))
-	as := func(name string) context.Context { return n.As(s.ctx, name, identity.New()) }
+	as := func(name string) context.Context { return n.Internal(door.Key{}).As(s.ctx, name, identity.New()) }
 	p := n.Entity("s", "k")
 	if alice := s.pid(as("alice"), p); alice == s.pid(as("bob"), p) || alice != s.pid(as("alice/agent"), p) {
 		t.Error("workers do not follow the owners")
@@ -170,7 +171,7 @@ func TestKeyed_theKeysOfAnOwnerNeedAProvedName(t *testing.T) {
 		s := openKeys(t)
 		n := s.Node("a")
 		s.host(n, Config{SharedKeys: isShared, CheckCaller: refuse}.as("worker"))
-		_, err := keyPID.Call(n.As(s.ctx, "alice", identity.New()), n.Entity("s", "k"), nil)
+		_, err := keyPID.Call(n.Internal(door.Key{}).As(s.ctx, "alice", identity.New()), n.Entity("s", "k"), nil)
 		if (err == nil) != isShared || jobs.IsNotAllowed(err) == isShared {
 			t.Errorf("with shared keys %t, a caller without proof got %v", isShared, err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/worker"
@@ -88,9 +89,8 @@ func NewKeyed(cfg Config, log *slog.Logger, byActor *sync.Map) (*Keyed, error) {
 func (k *Keyed) Kind() cluster.Kind {
 	return cluster.Kind{
 		Name: k.cfg.Name, Idle: k.cfg.IdleTimeout, Max: k.cfg.Workers, PerOwner: !k.cfg.SharedKeys,
-		Pinned: true, // A move would lose the state of the worker.
-		Allow:  func(identity.ActorID) bool { return true },
-		Admit:  func(caller identity.ActorID, _ string) error { return k.cfg.allows(ownerOf(caller)) },
+		Allow: func(identity.ActorID) bool { return true },
+		Admit: func(caller identity.ActorID, _ string) error { return k.cfg.allows(ownerOf(caller)) },
 		Serve: func(ctx context.Context, own *cluster.Nursery) ([]cluster.Endpoint, error) {
 			return cluster.Begin(ctx, own, func(ctx context.Context, started func([]cluster.Endpoint)) error {
 				return k.runKey(ctx, own, started)
@@ -126,7 +126,7 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 func (k *Keyed) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	k.host.Store(&actor)
 	// The concurrency is 1, because the worker of a key runs one job at a time.
-	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
+	removeFromJournal := n.Internal(door.Key{}).Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.removeFromJournal = removeFromJournal

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
@@ -65,7 +66,7 @@ func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {
 	} {
 		for caller, isAllowed := range map[string]bool{"ann": true, "bob/eve": true, "eve": false, "eve/ann": false, "anna": false} {
 			before := e.pool.Stats().Jobs
-			err := e.use(e.far.As(e.ctx(), caller, identity.New()), e.to)
+			err := e.use(e.far.Internal(door.Key{}).As(e.ctx(), caller, identity.New()), e.to)
 			if isAllowed && err != nil || !isAllowed && (!jobs.IsNotAllowed(err) || e.pool.Stats().Jobs != before) {
 				t.Errorf("%s as %s: %v; %+v", name, caller, err, e.pool.Stats())
 			}
@@ -74,7 +75,7 @@ func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {
 	if _, err := double.Call(workers.ctx(), workers.near.Portal(workers.to.ID()), 1); !jobs.IsNotAllowed(err) {
 		t.Errorf("a call on the pool's own node: %v", err)
 	}
-	if _, err := cluster.Func[string, int]("fail").Call(workers.far.As(workers.ctx(), "ann", identity.New()), workers.to, "no"); err == nil || jobs.IsNotAllowed(err) {
+	if _, err := cluster.Func[string, int]("fail").Call(workers.far.Internal(door.Key{}).As(workers.ctx(), "ann", identity.New()), workers.to, "no"); err == nil || jobs.IsNotAllowed(err) {
 		t.Errorf("a job that fails: %v", err)
 	}
 }
@@ -87,7 +88,9 @@ func TestFair_secondOwnerGetsTheNextWorker(t *testing.T) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	as := func(owner string) context.Context { return c.client.As(ctx, owner, identity.New()) }
+	as := func(owner string) context.Context {
+		return c.client.Internal(door.Key{}).As(ctx, owner, identity.New())
+	}
 	waiting := func() (share float64) {
 		for _, p := range c.pools {
 			share += p.Stats().Share
@@ -137,7 +140,9 @@ func TestFair_secondOwnerGetsTheNextWorker(t *testing.T) {
 func TestPerOwner_leavesWorkersAndQueueToOthers(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, Config{Command: []string{"sh", "-c"}, Protocol: Lines, Workers: 3, PerOwner: PerOwner{Workers: 1, Queue: 1}}, 1)
-	as := func(owner string) context.Context { return c.client.As(t.Context(), owner, identity.New()) }
+	as := func(owner string) context.Context {
+		return c.client.Internal(door.Key{}).As(t.Context(), owner, identity.New())
+	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer c.stop()
@@ -164,7 +169,7 @@ func TestAllow_jobGoesToThePoolThatAllowsIt(t *testing.T) {
 	cfg.Allow = []string{"ann"}
 	c.add(cfg)
 	for range 10 {
-		if err := c.run(c.client.As(t.Context(), "ann", identity.New()), "true"); err != nil {
+		if err := c.run(c.client.Internal(door.Key{}).As(t.Context(), "ann", identity.New()), "true"); err != nil {
 			t.Fatal(err)
 		}
 	}

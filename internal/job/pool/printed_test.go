@@ -15,13 +15,16 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
 // In these workers, say prints its argument in five ways. meet does so when two jobs have arrived.
 const printingPython = `
-import asyncio, io, logging, os, queue, subprocess, sys, threading, worker
+import (
+	asyncio, io, logging, os, queue, subprocess, sys, threading, worker
+)
 
 logging.basicConfig(format="%(message)s")
 both = threading.Barrier(2)
@@ -163,7 +166,7 @@ func (s *fixture) printedBy(ctx context.Context, owner, endpoint, arg string, se
 		stderr.Write(o.Stderr)
 		seen()
 	}}).Close()
-	_, err = cluster.Func[string, any](endpoint).Call(s.far.As(ctx, owner, id), s.to, arg)
+	_, err = cluster.Func[string, any](endpoint).Call(s.far.Internal(door.Key{}).As(ctx, owner, id), s.to, arg)
 	return [2]string{stdout.String(), stderr.String()}, err
 }
 
@@ -277,7 +280,7 @@ func TestPool_givesNoOutputToAnotherOwnerWithTheSameID(t *testing.T) {
 	eachPrintingWorker(t, 1, func(t *testing.T, cfg Config) {
 		s, id := open(t, cfg), identity.New()
 		defer s.pool.Track("bob", id, Attempt{OnOutput: func(o jobs.Output) { t.Errorf("bob gets %.100q", o.Stdout) }}).Close()
-		if _, err := cluster.Func[string, any]("say").Call(s.far.As(s.ctx(), "ann", id), s.to, "ann"); err != nil {
+		if _, err := cluster.Func[string, any]("say").Call(s.far.Internal(door.Key{}).As(s.ctx(), "ann", id), s.to, "ann"); err != nil {
 			t.Error(err)
 		}
 	})

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -178,19 +180,19 @@ func TestQueue_waitingJobs(t *testing.T) {
 		canceled := make(chan error, 1)
 		wg.Go(func() { canceled <- c.run(ctx, "touch never") })
 		c.await("it waits in both queues", waiting(1))
-		c.await("its node says that it waits", func() bool { return len(c.client.Waiting()) > 0 })
-		got := c.client.Waiting()
+		c.await("its node says that it waits", func() bool { return len(c.client.Internal(door.Key{}).Waiting()) > 0 })
+		got := c.client.Internal(door.Key{}).Waiting()
 		cancel(errEnough)
 		if err := <-canceled; !errors.Is(err, errEnough) {
 			t.Errorf("a canceled job that waited: %v", err)
 		}
-		if want := []cluster.Waiting{{Name: "crowd", Jobs: 1, Busy: 2, Workers: 2}}; !slices.Equal(got, want) {
+		if want := []work.Waiting{{Name: "crowd", Jobs: 1, Busy: 2, Workers: 2}}; !slices.Equal(got, want) {
 			return fmt.Errorf("the node says %+v, want %+v", got, want)
 		}
 		return nil
 	})
 	c.await("it has left both queues", waiting(0))
-	if all := c.client.Waiting(); len(all) > 0 {
+	if all := c.client.Internal(door.Key{}).Waiting(); len(all) > 0 {
 		t.Errorf("nothing waits, but the node says %+v", all)
 	}
 

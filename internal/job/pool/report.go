@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/process"
 )
@@ -20,10 +21,10 @@ type reporter struct {
 // ReportAs adds the state of the pool, and how its workers end, to the journal of n until
 // Close. actor is the pool's actor on n.
 func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
-	removeFromJournal := n.Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
+	removeFromJournal := n.Internal(door.Key{}).Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
 	p.mu.Lock()
 	previous := p.reporter.removeFromJournal
-	p.reporter = reporter{n.Journal(), n, actor, removeFromJournal}
+	p.reporter = reporter{n.Internal(door.Key{}).Journal(), n, actor, removeFromJournal}
 	p.mu.Unlock()
 	// After a reload that needed a new actor, remove the old actor's entry from the journal.
 	if previous != nil {

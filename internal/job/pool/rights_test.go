@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/worker"
@@ -261,7 +262,7 @@ func TestPool_tellsAJobAboutItself(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, cfg(t))
 			request := identity.New()
-			got, err := cluster.Func[any, worker.Info]("info").Call(s.far.As(s.ctx(), "ann/bob", request), s.to, nil)
+			got, err := cluster.Func[any, worker.Info]("info").Call(s.far.Internal(door.Key{}).As(s.ctx(), "ann/bob", request), s.to, nil)
 			if len(got.ID) != 36 || got.Node != "near" || got.Caller != "ann/bob" || got.CallerID != request.String() || err != nil {
 				t.Errorf("got %+v, %v", got, err)
 			}

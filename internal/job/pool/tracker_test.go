@@ -19,6 +19,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
@@ -50,7 +51,9 @@ func serveBackground() {
 }
 
 const backgroundPython = `
-import time, worker
+import (
+	time, worker
+)
 
 @worker.defaults(retries=3, requeue_on_drain=True, prefetch=False, retry_on="lost", retry_delay="5s", timeout="10m")
 @worker.schedule("0 3 * * *", "Europe/Berlin", unique="u", expires="1m")
@@ -113,7 +116,7 @@ func (s *fixture) track(reason string) (context.Context, *Tracker) {
 	id := identity.New()
 	tracker := s.pool.Track("ann", id, Attempt{Number: 2, Retries: 3, Tick: time.Unix(1e9, 0), After: worker.After{ID: "x", State: "canceled", Reason: reason}})
 	s.Cleanup(tracker.Close)
-	return s.near.As(s.ctx(), "ann", id), tracker
+	return s.near.Internal(door.Key{}).As(s.ctx(), "ann", id), tracker
 }
 
 // reported returns the progress and the hint of t as text.
@@ -260,7 +263,7 @@ func TestTracker_wantsNoRetryAfterACancelByID(t *testing.T) {
 			wg.Go(func() {
 				if !isByID {
 					cancel()
-				} else if _, err := s.near.CancelID(s.near.As(s.ctx(), "bob", identity.New()), tracker.caller.id.String(), nil); err != nil {
+				} else if _, err := s.near.CancelID(s.near.Internal(door.Key{}).As(s.ctx(), "bob", identity.New()), tracker.caller.id.String(), nil); err != nil {
 					t.Error(err)
 				}
 			})

@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/canceltrace"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -196,13 +197,13 @@ func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, requ
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
-			manager := c.Node.Service(node, Service)
+			manager := c.Node.Internal(door.Key{}).Service(node, Service)
 			done := c.watch.awaitNode(node, "runs of batch "+journal.Short(request.Batch), request.forRegistrars())
 			answer, err := CancelBatch.Call(ctx, manager, request)
 			done()
 			// Pass on to the registrars the final records of runs that the node could not store, so that a crash of the
 			// node cannot undo the cancels.
-			c.Node.Journal().PassEnds(ctx, answer.Unstored...)
+			c.Node.Internal(door.Key{}).Journal().PassEnds(ctx, answer.Unstored...)
 			mu.Lock()
 			defer mu.Unlock()
 			sum.Add(queue.Answer{Count: answer.Runs, Ended: answer.Queued})

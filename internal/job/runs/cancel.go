@@ -170,7 +170,7 @@ func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Can
 func (c Client) cancelAt(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
 	ctx = telemetry.Extract(ctx, request.Span)
 	request.Proof = queue.ProofOf(ctx)
-	manager := c.Node.Service(run.Node, Service)
+	manager := c.Node.Internal(door.Key{}).Service(run.Node, Service)
 	now, err := CancelRun.Call(ctx, manager, request)
 	switch {
 	case manager.Refused(err, cluster.ErrBusy):

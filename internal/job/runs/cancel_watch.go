@@ -249,7 +249,7 @@ func (c Client) keepFor(ctx context.Context, nodes map[identity.NodeID]nodeCance
 			needy = append(needy, node)
 		}
 	}
-	err := c.Node.Journal().KeepCancels(ctx, cancels)
+	err := c.Node.Internal(door.Key{}).Journal().KeepCancels(ctx, cancels)
 	c.watch.mu.Lock()
 	defer c.watch.mu.Unlock()
 	for _, node := range needy {

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -154,7 +155,9 @@ func (c Client) relocate(ctx context.Context, run *journal.Run, err error) bool 
 }
 
 // queueClient returns the client by which c reaches the dispatcher.
-func (c Client) queueClient() *queue.Client { return queue.ClientOf(c.Node.Journal()) }
+func (c Client) queueClient() *queue.Client {
+	return queue.ClientOf(c.Node.Internal(door.Key{}).Journal())
+}
 
 // self returns the identity under which c acts: the one that ctx carries, or else that of the node.
 func (c Client) self(ctx context.Context) identity.ActorID {

@@ -9,7 +9,7 @@
 // The manager acts under the id of the run, as a gateway does for a request. So every tool that shows, explains
 // or cancels contexts also works for runs.
 //
-// A manager is a service of its node ([cluster.Node.Offer]), which HTTP clients cannot call by name. Gateways
+// A manager is a service of its node, which HTTP clients cannot call by name. Gateways
 // decide who may do what with a run; nodes trust each other. Managers report each state of a run to the registrars,
 // whose history answers when the manager is gone ([journal.RunRecord]).
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
@@ -31,5 +32,5 @@ func (c Client) Explain(ctx context.Context, id string) (*journal.Explanation, e
 		// Search all work. If several owners use the id, the caller's own work wins.
 		return c.explainOwnFirst(ctx, id)
 	}
-	return c.Node.Journal().ExplainFor(ctx, id, c.Owner)
+	return c.Node.Internal(door.Key{}).Journal().ExplainFor(ctx, id, c.Owner)
 }

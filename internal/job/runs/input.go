@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -25,7 +26,7 @@ func (a Attacher) Send(ctx context.Context, run journal.Run, in job.Input) error
 	if run.IsOver() {
 		return ErrNoInput
 	}
-	taken, err := SendToRun.Call(ctx, a.Node.Service(run.Node, Service), InputRequest{run.ID, in})
+	taken, err := SendToRun.Call(ctx, a.Node.Internal(door.Key{}).Service(run.Node, Service), InputRequest{run.ID, in})
 	// Only an answer from the node shows that the input was not taken. After a lost link, it may have been.
 	isRefused := err == nil && !taken || errors.As(err, new(*cluster.RemoteError))
 	if isRefused && run.MayRetry() {

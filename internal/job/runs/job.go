@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/refusals"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -94,7 +95,7 @@ func racedCancel(cause error) *cluster.Canceled {
 
 // passOn cancels run as why says, and returns its final state.
 func (c Client) passOn(ctx context.Context, run journal.Run, why *cluster.Canceled) (journal.Run, error) {
-	ctx = c.Node.As(ctx, why.Canceller.Name, identity.New())
+	ctx = c.Node.Internal(door.Key{}).As(ctx, why.Canceller.Name, identity.New())
 	ended, err := c.CancelAs(ctx, run, Cancellation{ID: run.ID, Reason: why.Reason(), Kill: why.Kill, Wave: why.Wave, Span: why.Span})
 	if err != nil {
 		return run, err

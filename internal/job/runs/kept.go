@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -56,7 +57,7 @@ func (c Client) cancelLater(ctx context.Context, what string, cancel queue.Cance
 		stamped := c.stamp(ctx, cancel, telemetry.ScopeRun)
 		cancels = append(cancels, stamped.KeptFor(node))
 	}
-	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
+	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Internal(door.Key{}).Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
 }
 
 // StopOwner cancels all work of owner, waits for its end, and returns what it has stopped. Queued runs are canceled
@@ -65,7 +66,7 @@ func (c Client) cancelLater(ctx context.Context, what string, cancel queue.Cance
 func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {
 	if identity.CheckName(owner) != nil {
 		// The node rejects the invalid name with the proper error, and cancels nothing.
-		return c.Node.StopOwner(ctx, owner, nil)
+		return c.Node.Internal(door.Key{}).StopOwner(ctx, owner, nil)
 	}
 	ctx, end := c.BeginCancel(ctx, reason, telemetry.ScopeOwner)
 	defer end()
@@ -74,7 +75,7 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	// beginQueueCancel waits for at most headStart. If that was not enough, the jobs that end now may still queue runs,
 	// and these may begin.
 	isLate := time.Since(asked) >= headStart
-	stopped, err := c.Node.StopOwner(ctx, owner, c.cause(reason))
+	stopped, err := c.Node.Internal(door.Key{}).StopOwner(ctx, owner, c.cause(reason))
 	queueAnswer, queueErr := awaitQueue()
 	// Both cancels miss runs that were on their way from the queue to a node, so look for these separately.
 	if queueErr == nil && (queueAnswer.OnTheirWay > 0 || isLate) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -39,7 +40,7 @@ func (s Starter) Repeated(ctx context.Context, name string, spec job.Spec) (run 
 	run, err = s.startOrFind(ctx, name, &spec, func() (started Started, _ error) {
 		// Started says that the run is stored, and Keeps that a node is starting it. A failed lookup counts as no
 		// reservation.
-		if holder, _ := s.Node.Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
+		if holder, _ := s.Node.Internal(door.Key{}).Journal().FindKey(ctx, spec.Key); holder != nil && (holder.Started || holder.Keeps) {
 			started.Holder = holder
 		}
 		return started, nil
@@ -59,7 +60,7 @@ func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Sp
 	claim := journal.Claim{Key: spec.Key, Request: spec.Request, Run: me.UUID, Owner: me.Name, Attempt: identity.New(), Node: node, Keeps: true}
 	started.Holder, err = s.queueClient().Claim(ctx, claim)
 	if errors.Is(err, queue.ErrUnanswered) {
-		s.Node.Journal().ReleaseKey(claim)
+		s.Node.Internal(door.Key{}).Journal().ReleaseKey(claim)
 	} else if errors.Is(err, queue.ErrNoQueue) {
 		// Without a dispatcher, the registrars vote on the claim. Attempt becomes zero if they store nothing.
 		started.Holder, err = s.claimByVotes(ctx, &claim)
@@ -73,7 +74,7 @@ func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Sp
 	}
 	run, mayExist, err := begin()
 	if !mayExist && claim.Attempt != (identity.UUID{}) {
-		s.Node.Journal().ReleaseKey(claim)
+		s.Node.Internal(door.Key{}).Journal().ReleaseKey(claim)
 	}
 	return Started{Run: run}, err
 }
@@ -136,7 +137,7 @@ func (w *keyWait) resolve(ctx context.Context, answer *Started, err error) (none
 	isListed, isLate := len(list.Runs) > 0, time.Now().After(w.deadline)
 	isSame := holder.Request == w.spec.Request
 	if isListed && !isSame && len(w.spec.Aliases) > 0 { // Only the record has the aliases of the first request.
-		record, err := w.starter.Node.Journal().FindRecord(ctx, holder.Run)
+		record, err := w.starter.Node.Internal(door.Key{}).Journal().FindRecord(ctx, holder.Run)
 		isSame = w.spec.Hashes().Matches(append(queue.HashesOf(&record), holder.Request))
 		isUnread := err != nil && !errors.Is(err, journal.ErrNoHistory)
 		isInDoubt := isUnread || record.Partial && !isLate // The node's report may still be on its way.
@@ -180,7 +181,7 @@ func (s Starter) listAbandoned(ctx context.Context, name string, spec *job.Spec,
 	// its time from the id of the claim.
 	record := RecordOf(claim.Run, identity.ActorID{Name: name}, claim.Owner, spec, true)
 	record.Run.Since, record.Partial = identity.Born(claim.Attempt).UTC(), true
-	has, err := HasRun.Call(s.Node.As(ctx, claim.Owner, identity.New()), s.Node.Service(claim.Node, Service), claim.Run)
+	has, err := HasRun.Call(s.Node.Internal(door.Key{}).As(ctx, claim.Owner, identity.New()), s.Node.Internal(door.Key{}).Service(claim.Node, Service), claim.Run)
 	if errors.As(err, new(*cluster.LinkLost)) || !has && time.Since(record.Run.Since) > abandonedAfter {
 		add := &queue.Add{Record: *record, Abandoned: claim.Attempt}
 		// If this fails, the next request with the key tries again.
@@ -193,7 +194,7 @@ func (s Starter) listAbandoned(ctx context.Context, name string, spec *job.Spec,
 // earlier reservation of the key. It updates claim.Attempt, the id of the reservation, which is zero if nothing was
 // stored.
 func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journal.Claim, error) {
-	holder, err := s.Node.Journal().ClaimKey(ctx, *claim)
+	holder, err := s.Node.Internal(door.Key{}).Journal().ClaimKey(ctx, *claim)
 	claim.Attempt = holder.Attempt
 	switch {
 	// This run won the key, or the registrars store no keys. In that case, each gateway only checks its own.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -54,6 +55,6 @@ func (r AfterReader) mayGetCopy(ctx context.Context, record *journal.RunRecord) 
 	}
 	ctx, stop := context.WithTimeout(ctx, copyPause)
 	defer stop()
-	hasRun, err := HasRun.Call(ctx, r.Client.Node.Service(record.Run.Node, Service), record.Run.ID)
+	hasRun, err := HasRun.Call(ctx, r.Client.Node.Internal(door.Key{}).Service(record.Run.Node, Service), record.Run.ID)
 	return hasRun || err != nil
 }

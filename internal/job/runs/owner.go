@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -26,13 +27,13 @@ func (c Client) queryFor(id string) journal.RunQuery {
 // only for that owner's work, so that the work of others neither hides it nor shows in an error.
 func (c Client) locate(ctx context.Context, id string) ([]journal.Target, error) {
 	defer c.watch.awaitOther()()
-	targets, err := c.Node.Locate(ctx, id)
+	targets, err := c.Node.Internal(door.Key{}).Locate(ctx, id)
 	_, isWhole := wholeID(id)
 	mayShowOthers := errors.As(err, new(*journal.AmbiguousError)) || err == nil && !isWhole
 	if c.Owner == "" || !mayShowOthers {
 		return targets, err
 	}
-	targets, err = OwnTargets(c.Owner, targets, err, func(whole string) ([]journal.Target, error) { return c.Node.Locate(ctx, whole) })
+	targets, err = OwnTargets(c.Owner, targets, err, func(whole string) ([]journal.Target, error) { return c.Node.Internal(door.Key{}).Locate(ctx, whole) })
 	if err == nil && len(targets) == 0 {
 		err = &refusalError{idtext.NotRunning(id), cluster.ErrNotFound}
 	}
@@ -76,7 +77,7 @@ type Stopper func(ctx context.Context, id string, cause error) ([]journal.Target
 // owner's job may have the same id. In that case StopWork passes the id of the run's own context, so that the other
 // work goes on.
 func (c Client) StopWork(ctx context.Context, run journal.Run, stop Stopper, cause error) ([]journal.Target, error) {
-	targets, err := c.Node.Locate(ctx, run.ID.String())
+	targets, err := c.Node.Internal(door.Key{}).Locate(ctx, run.ID.String())
 	if err != nil {
 		return nil, err
 	}

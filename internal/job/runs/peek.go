@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
@@ -42,7 +43,7 @@ func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (
 	// while the run is queued. So v must neither name an attempt nor begin in an earlier one.
 	isCurrent := v.Attempt == 0 && v.firstAttempt(&run) == attemptOf(&run)
 	for to := uint64(math.MaxUint64); isCurrent && run.Kept && !IsInQueue(&run); {
-		excerpt, err := PeekLog.Call(ctx, a.Node.Service(run.Node, Service), Attachment{ID: run.ID, View: v})
+		excerpt, err := PeekLog.Call(ctx, a.Node.Internal(door.Key{}).Service(run.Node, Service), Attachment{ID: run.ID, View: v})
 		// Attach instead if the answer is empty, is about another run or attempt, or is older than the end in run.
 		isOutdated := run.IsOver() && !excerpt.Run.IsOver()
 		if err != nil || !excerpt.isOf(&run) || isOutdated {

@@ -24,7 +24,7 @@ import (
 // findRuns asks the registrars for the runs of q. Of an owner's runs, it returns only those within the reach of ctx.
 // Registrars cannot select by actor, so it reads on until it has enough of them.
 func (c Client) findRuns(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
-	list, err := c.Node.Journal().FindRuns(ctx, q)
+	list, err := c.Node.Internal(door.Key{}).Journal().FindRuns(ctx, q)
 	reach, limit := grant.ReachOf(ctx), q.Limit
 	if q.By == "" {
 		reach = ""
@@ -34,7 +34,7 @@ func (c Client) findRuns(ctx context.Context, q journal.RunQuery) (journal.RunLi
 	}
 	page := list
 	list.Runs = []journal.Run{}
-	for ; err == nil; page, err = c.Node.Journal().FindRuns(ctx, q) {
+	for ; err == nil; page, err = c.Node.Internal(door.Key{}).Journal().FindRuns(ctx, q) {
 		for _, run := range page.Runs {
 			if reach.Has(run.Actor.Name) && c.selects(&run) {
 				list.Runs = append(list.Runs, run)
@@ -117,7 +117,7 @@ func (c Client) Reached(ctx context.Context, targets []journal.Target) (reached 
 	}
 	var found work.List
 	if slices.ContainsFunc(targets, journal.Target.IsRequest) { // A request does not say which actor it is for.
-		found, err = c.Node.Journal().Internal(door.Key{}).FindWork(ctx, job.Owner(grant.Of(ctx).Caller))
+		found, err = c.Node.Internal(door.Key{}).Journal().Internal(door.Key{}).FindWork(ctx, job.Owner(grant.Of(ctx).Caller))
 	}
 	isReached := make(map[identity.UUID]bool) // By request.
 	for _, item := range found.Items {
@@ -146,7 +146,7 @@ func (c Client) CheckReachOfTargets(ctx context.Context, targets ...journal.Targ
 		return err
 	}
 	// The actor of a request is also unknown if that has just ended.
-	if _, err := c.Node.Locate(ctx, job.ID(targets[0].Opener, targets[0].Context).String()); errors.Is(err, cluster.ErrNotFound) {
+	if _, err := c.Node.Internal(door.Key{}).Locate(ctx, job.ID(targets[0].Opener, targets[0].Context).String()); errors.Is(err, cluster.ErrNotFound) {
 		return err
 	}
 	return queue.ErrOutOfReach

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -33,7 +34,9 @@ type Attacher struct {
 // Client returns the client with which a looks up runs.
 func (a Attacher) Client() Client { return Client{Node: a.Node, Me: a.Me} }
 
-func (a Attacher) queueClient() *queue.Client { return queue.ClientOf(a.Node.Journal()) }
+func (a Attacher) queueClient() *queue.Client {
+	return queue.ClientOf(a.Node.Internal(door.Key{}).Journal())
+}
 
 // A Reader gets the output of a run. If one of its functions fails, the reader leaves. All may be nil.
 type Reader struct {
@@ -128,7 +131,7 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 		}
 	})()
 	// A full buffer makes the manager wait. Paced asks it to announce large messages.
-	manager := a.Node.Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
+	manager := a.Node.Internal(door.Key{}).Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
 	request.ID, request.Paced = run.ID, true
 	began := false
 	read := func(_ context.Context, s *attached, now journal.Run) error {

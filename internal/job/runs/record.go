@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -104,7 +105,7 @@ func (c Client) confirmEnd(ctx context.Context, run journal.Run) journal.Run {
 	if run.State == journal.RunFailed && run.Exit == nil {
 		public.Reason = "its node has not reported the details"
 	}
-	c.Node.Journal().PassEnds(ctx, public)
+	c.Node.Internal(door.Key{}).Journal().PassEnds(ctx, public)
 	return run
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/lag"
@@ -27,7 +28,7 @@ func (c Client) Record(ctx context.Context, run journal.Run) (journal.RunRecord,
 // recordAt fetches the record that the history keeps under id, which is that of run or of an earlier attempt. A missing
 // record is no error: the result then has only run, and is Partial.
 func (c Client) recordAt(ctx context.Context, id identity.UUID, run journal.Run) (journal.RunRecord, error) {
-	record, err := c.Node.Journal().FindRecord(ctx, id)
+	record, err := c.Node.Internal(door.Key{}).Journal().FindRecord(ctx, id)
 	switch {
 	case err == nil:
 		// An earlier attempt is stored under an id of its own, but readers know only that of the run.
@@ -177,10 +178,10 @@ func (a Attacher) findLog(ctx context.Context, run journal.Run, isPartial bool) 
 			ctx, stop := context.WithTimeout(ctx, timeout)
 			defer stop()
 			// A node that fails to answer has no log to offer.
-			has, err := HasLog.Call(ctx, a.Node.Service(node, Service), LogID(&run))
+			has, err := HasLog.Call(ctx, a.Node.Internal(door.Key{}).Service(node, Service), LogID(&run))
 			mayBeInMemory := ownNodeMayLive && node == run.Node
 			if err == nil && !has && mayBeInMemory {
-				has, _ = HasRun.Call(ctx, a.Node.Service(node, Service), LogID(&run))
+				has, _ = HasRun.Call(ctx, a.Node.Internal(door.Key{}).Service(node, Service), LogID(&run))
 			}
 			if has {
 				answers <- node

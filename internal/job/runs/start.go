@@ -34,10 +34,12 @@ type Starter struct {
 // client returns the client with which s looks up runs.
 func (s Starter) client() Client { return Client{Node: s.Node, Me: s.Me} }
 
-func (s Starter) queueClient() *queue.Client { return queue.ClientOf(s.Node.Journal()) }
+func (s Starter) queueClient() *queue.Client {
+	return queue.ClientOf(s.Node.Internal(door.Key{}).Journal())
+}
 
 // Start starts a run on the actor of p, and returns when the actor has taken the work. ctx comes from
-// [cluster.Node.As], whose uuid becomes the id of the run. [cluster.Node.Spread] reserves a worker under that same id,
+// the node's method As, whose uuid becomes the id of the run. [cluster.Node.Spread] reserves a worker under that same id,
 // so a run that starts within it gets that worker. If the node that is to supervise the run and store its output is
 // busy or draining, that is reported as if the actor had refused.
 //
@@ -88,7 +90,7 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	request := StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec}
 	// WithLateMessages accepts an answer that arrives after ctx was canceled, so that a run that has started is still
 	// returned.
-	manager := s.Node.Service(node, Service).WithLateMessages()
+	manager := s.Node.Internal(door.Key{}).Service(node, Service).WithLateMessages()
 	err = s.askManager(ctx, manager, request, func(calling context.Context, request StartRequest) (err error) {
 		// With an idempotency key, the manager must claim the key first, which StartOnce does.
 		if spec.Key == (journal.Hash{}) {
@@ -115,12 +117,12 @@ func (s Starter) askManager(ctx context.Context, manager *cluster.Portal, reques
 	me, _ := cluster.Self(ctx)
 	ctx, request.Spec.Arg = work.WithFormat(ctx, request.Spec.Format), request.Spec.SentArg()
 	// Each call needs an id of its own, because me.UUID is that of the run.
-	err := call(s.Node.As(ctx, me.Name, identity.New()), request)
+	err := call(s.Node.Internal(door.Key{}).As(ctx, me.Name, identity.New()), request)
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
 	isUndecoded := isRemote && remote.Source.Equal(manager.ID()) && job.IsBadArgument(err)
 	if isUndecoded && len(request.Spec.Aliases) > 0 {
 		request.Spec.Aliases = nil
-		err = call(s.Node.As(ctx, me.Name, identity.New()), request)
+		err = call(s.Node.Internal(door.Key{}).As(ctx, me.Name, identity.New()), request)
 	}
 	return queue.FromNode(err)
 }

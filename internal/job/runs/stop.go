@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -161,7 +162,7 @@ func (c Client) stopLocal(ctx context.Context, o *Order, j *LocalJob) (Stopped, 
 	return Stopped{Work: j.Work, IsEnding: !hasEnded}, nil
 }
 
-// stopTargets cancels the running work that [cluster.Node.Locate] found, if o is allowed to. A request, which is work
+// stopTargets cancels the running work that the node's Locate found, if o is allowed to. A request, which is work
 // that a node has accepted from a client, may have started a run just before the cancel arrived. That run is looked up
 // and canceled, too. If the cancel arrived but the wait for the end failed, the result has IsEnding.
 func (c Client) stopTargets(ctx context.Context, o *Order, targets []journal.Target) (Stopped, error) {
@@ -216,7 +217,7 @@ func (c Client) mayStop(ctx context.Context, o *Order, targets []journal.Target)
 		}
 		// The order names a single call (t.Context), whose caller may be an actor that has the same name as the owner.
 		// Look up the caller's id to find out.
-		openers, err := c.Node.Locate(ctx, id.String())
+		openers, err := c.Node.Internal(door.Key{}).Locate(ctx, id.String())
 		if err != nil {
 			return err
 		}

@@ -9,13 +9,14 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // Queue adds a run that waits for a worker of any actor with that name, and returns it at once. ctx comes from
-// [cluster.Node.As], whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
+// the node's method As, whose uuid becomes the id of the run. The queued runs of one owner start in the order of their
 // priorities, and then of their ids.
 //
 // After an [*UnconfirmedError], the run may exist, and the same id repeats the start. After any other error it does
@@ -54,7 +55,7 @@ func (q *queuedStart) try(ctx context.Context, s Starter) (TryResult, error) {
 	hasAdopted := q.adopted != identity.UUID{}
 	if hasAdopted {
 		// The identity in ctx determines the id of the run.
-		ctx = s.Node.As(ctx, s.client().self(ctx).Name, q.adopted)
+		ctx = s.Node.Internal(door.Key{}).As(ctx, s.client().self(ctx).Name, q.adopted)
 	}
 	answer, err := s.tryQueue(ctx, q.key.actor, *q.key.spec)
 	// isBusy means that another request holds the idempotency key, and its run is not listed yet.
@@ -148,9 +149,9 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 	// try asks the manager on node, and reports whether run and err are final. Otherwise it keeps the refusal, in case
 	// no manager takes the run.
 	try := func(node identity.NodeID) bool {
-		manager := s.Node.Service(node, Service)
+		manager := s.Node.Internal(door.Key{}).Service(node, Service)
 		// The call needs an id of its own, because me.UUID is the id of the run.
-		calling := s.Node.As(ctx, me.Name, identity.New())
+		calling := s.Node.Internal(door.Key{}).As(ctx, me.Name, identity.New())
 		// HasLog serves as a ping. If the run itself were sent to a dead node, its outcome would be uncertain.
 		if _, err := HasLog.Call(calling, manager, request.ID); errors.As(err, new(*cluster.LinkLost)) {
 			refusal = cmp.Or[error](refusal, &refusalError{err.Error(), cluster.ErrUnreachable})

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -219,7 +220,7 @@ func (c Client) ask(ctx context.Context, r queue.ScheduleRequest) (queue.Answer,
 		r.Job = granted.Lineage
 	}
 	if c.Queue == nil {
-		c.Queue = queue.ClientOf(c.Node.Journal())
+		c.Queue = queue.ClientOf(c.Node.Internal(door.Key{}).Journal())
 	}
 	a, err := c.Queue.Ask(ctx, &r)
 	for i := range a.Schedules {

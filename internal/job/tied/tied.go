@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -89,7 +90,7 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 			return s.CloseSend(ctx)
 		}
 		// If the watch fails, the run is still canceled later, once it has had no reader for too long.
-		_, _ = watch.Open(ctx, n.Service(node, service).WithCancelGrace(time.Second), *c, hold)
+		_, _ = watch.Open(ctx, n.Internal(door.Key{}).Service(node, service).WithCancelGrace(time.Second), *c, hold)
 	})
 	return func() {
 		defer stop()
@@ -105,11 +106,11 @@ func (c *Call) WatchAt(n *cluster.Node, node identity.NodeID) (end func()) {
 // perhaps with its job.
 func Provide(n *cluster.Node) error {
 	w := new(parent.Watcher)
-	return n.Offer(service, watch.Serve(func(ctx context.Context, s *cluster.Child[cluster.None, cluster.None, cluster.None], c Call) (none cluster.None, err error) {
+	return n.Internal(door.Key{}).Offer(service, watch.Serve(func(ctx context.Context, s *cluster.Child[cluster.None, cluster.None, cluster.None], c Call) (none cluster.None, err error) {
 		// Until end is called, the run is canceled if the job is canceled or fails. The process that asked, the
 		// follower, keeps the stream open while it reads the run.
 		asJob := queue.WithProof(context.Background(), queue.Proof{Job: c.Run.Ancestors}) // A machine needs it to name the canceller.
-		end := c.Watch(n.As(asJob, c.Run.By, identity.New()), n, w)
+		end := c.Watch(n.Internal(door.Key{}).As(asJob, c.Run.By, identity.New()), n, w)
 		err = s.Started(ctx, none)
 		for _, broken := range s.All(ctx) { // The follower sends nothing.
 			err = broken

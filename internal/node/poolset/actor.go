@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -123,9 +124,9 @@ func (p *poolActor) retire(n *cluster.Node, actor *cluster.Portal, drain func(co
 	p.wg.Go(func() {
 		brief, cancel := context.WithTimeout(p.life, lateCallers)
 		defer cancel()
-		_ = n.DrainActor(brief, actor.ID()) // Jobs may run for longer.
+		_ = n.Internal(door.Key{}).DrainActor(brief, actor.ID()) // Jobs may run for longer.
 		// drain returns before the last result is sent, so wait for the actor, too.
-		if drain(p.life) == nil && n.DrainActor(p.life, actor.ID()) == nil {
+		if drain(p.life) == nil && n.Internal(door.Key{}).DrainActor(p.life, actor.ID()) == nil {
 			_ = actor.Cancel(p.life, errRetired) // It fails if the actor was already canceled.
 		}
 	})
@@ -198,7 +199,7 @@ func (s *Set) claim(owner string) error {
 	if _, isClaimed := s.claimed.Load(owner); isClaimed || owner == "" {
 		return nil
 	}
-	q := queue.ClientOf(s.node.Journal())
+	q := queue.ClientOf(s.node.Internal(door.Key{}).Journal())
 	_, err := owners.Claim(q.Bus, q.Realm, s.node.ID().Node.UUID, owner)
 	if err == nil {
 		s.claimed.Store(owner, nil)
@@ -232,7 +233,7 @@ func (s *Set) declare(name string, cfg pool.Config, ready *pool.Pool) {
 func (s *Set) announce(ctx context.Context, name string, cfg pool.Config) (done func()) {
 	if cfg.Protocol != pool.Lines && !cfg.PerKey { // Other pools are ready at once.
 		s.declare(name, cfg, nil)
-		done, _ = s.node.Starting(ctx, name) // If no registrar answers, registering the pool reports that.
+		done, _ = s.node.Internal(door.Key{}).Starting(ctx, name) // If no registrar answers, registering the pool reports that.
 	}
 	if done == nil {
 		return func() {}

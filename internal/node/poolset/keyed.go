@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/worker"
@@ -18,7 +19,7 @@ import (
 // A keyedPool is a pool with per_key, which the node offers as a kind.
 type keyedPool struct {
 	*pool.Keyed
-	remove      func(context.Context) error // from [cluster.Node.AddKind]
+	remove      func(context.Context) error // from the node's AddKind
 	isWithdrawn atomic.Bool
 }
 
@@ -37,7 +38,7 @@ func (p *poolActor) addKind(ctx context.Context, n *cluster.Node) (err error) {
 		earlier, _ = n.QueryAll(ctx, hostName(p.name))
 	}
 	p.set.declare(actorname.HostedQueue(hostName(p.name)), p.cfg, nil) // The queue must know whether arguments are private.
-	if k.remove, err = n.AddKind(ctx, k.Kind()); err != nil {
+	if k.remove, err = n.Internal(door.Key{}).AddKind(ctx, k.Kind()); err != nil {
 		return err
 	}
 	host, err := awaitHost(ctx, n, hostName(p.name), earlier)

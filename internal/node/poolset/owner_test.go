@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tandem-actors/tandem/clustertest"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
@@ -15,7 +16,7 @@ func TestLaunch_namesEachOwnerToTheServers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := clustertest.New(t, clustertest.Options{}).Node("a")
-		s, q := New(n, slog.New(slog.DiscardHandler)), queue.ClientOf(n.Journal())
+		s, q := New(n, slog.New(slog.DiscardHandler)), queue.ClientOf(n.Internal(door.Key{}).Journal())
 		for _, owner := range []string{"former", "shop"} {
 			if err := s.launch("pool", pool.Config{Owner: owner}, func(pool.Config, *slog.Logger) error { return nil }); err != nil {
 				t.Fatal(err)

@@ -39,7 +39,7 @@ func (n *Node) hearServers() (stop func()) {
 	if n.uplink.Hear != nil {
 		subject := enroll.ServersSubject(n.cfg.Realm, n.cluster.ID().Node.UUID.String())
 		// After a failure, the machine still asks for the servers from time to time.
-		if stop, err := queue.ClientOf(n.cluster.Journal()).Bus.Subscribe(subject, "", n.uplink.Hear); err == nil {
+		if stop, err := queue.ClientOf(n.cluster.Internal(door.Key{}).Journal()).Bus.Subscribe(subject, "", n.uplink.Hear); err == nil {
 			return stop
 		}
 	}

@@ -98,7 +98,7 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 	if err != nil {
 		return nil, m.explain(err)
 	}
-	if registrars := queue.ClientOf(n.Journal()); compat.HasOldRegistrars(ctx, registrars.Bus, registrars.Realm, n.ID().Node.UUID) {
+	if registrars := queue.ClientOf(n.Internal(door.Key{}).Journal()); compat.HasOldRegistrars(ctx, registrars.Bus, registrars.Realm, n.ID().Node.UUID) {
 		_ = n.Close() // It has no work, and the refusal matters more.
 		return nil, usererr.Errorf(usererr.Failed, "", "%w", release.TooOld("the registrar at "+address.Hide(cfg.Join)))
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -166,7 +167,7 @@ func (n *Node) Run(ctx context.Context, uplink Uplink) (err error) {
 	}
 	defer unfollow()
 	defer n.hearServers()()
-	if bus, ok := queue.ClientOf(n.cluster.Journal()).Bus.(transport.Bus); ok && uplink.Joined != nil {
+	if bus, ok := queue.ClientOf(n.cluster.Internal(door.Key{}).Journal()).Bus.(transport.Bus); ok && uplink.Joined != nil {
 		uplink.Joined(func() bool { return bus.Err() == nil })
 	}
 	return n.serve(ctx)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
@@ -32,7 +33,7 @@ func (n *Node) followPolicy(ctx context.Context) (stop func(), err error) {
 	}
 	notices := make(chan enroll.PolicyNotice, maxNotices)
 	subject := enroll.PolicySubject(n.cfg.Realm, n.cluster.ID().Node.UUID.String())
-	unsubscribe, err := queue.ClientOf(n.cluster.Journal()).Bus.Subscribe(subject, "", func(_, _ string, data []byte) {
+	unsubscribe, err := queue.ClientOf(n.cluster.Internal(door.Key{}).Journal()).Bus.Subscribe(subject, "", func(_, _ string, data []byte) {
 		var notice enroll.PolicyNotice
 		if json.Unmarshal(data, &notice) == nil {
 			chans.TrySend(notices, notice)
@@ -77,7 +78,7 @@ func (n *Node) awaitPolicy(ctx context.Context, notices <-chan enroll.PolicyNoti
 	hash := enroll.HashIn(n.cfg.Keys)
 	subject := enroll.PolicyRequestSubject(n.cfg.Realm, n.cluster.ID().Node.UUID.String())
 	for {
-		_ = queue.ClientOf(n.cluster.Journal()).Bus.Publish(subject, "", []byte(hash)) // It is repeated.
+		_ = queue.ClientOf(n.cluster.Internal(door.Key{}).Journal()).Bus.Publish(subject, "", []byte(hash)) // It is repeated.
 		select {
 		case notice := <-notices:
 			return notice

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -30,13 +31,13 @@ func (n *Node) declareOwn() error {
 	if n.cfg.Program != nil {
 		return nil
 	}
-	registrars := queue.ClientOf(n.cluster.Journal())
+	registrars := queue.ClientOf(n.cluster.Internal(door.Key{}).Journal())
 	return compat.DeclareOwn(registrars.Bus, registrars.Realm, n.cluster.ID().Node.UUID)
 }
 
 // askRegistrar returns nil if a registrar answers. A program spawns its actors by itself, and tries that only once.
 func (n *Node) askRegistrar(ctx context.Context) error {
-	_, err := n.cluster.Expects(ctx, "any")
+	_, err := n.cluster.Internal(door.Key{}).Expects(ctx, "any")
 	return err
 }
 

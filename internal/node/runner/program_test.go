@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -24,7 +25,7 @@ func TestDeclareOwn_leavesOutTheProgramOfAUser(t *testing.T) {
 		if err := n.declareOwn(); err != nil {
 			t.Fatal(err)
 		}
-		asker := queue.ClientOf(node.Journal())
+		asker := queue.ClientOf(node.Internal(door.Key{}).Journal())
 		if got, err := compat.IsOwn(testkit.Soon(t), asker.Bus, asker.Realm, node.ID().Node.UUID); got != want || err != nil {
 			t.Errorf("got %t, %v; want %t", got, err, want)
 		}

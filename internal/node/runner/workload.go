@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -69,6 +70,6 @@ func (n *Node) describe() {
 		}
 		d.Pools = append(d.Pools, p)
 	}
-	servers := queue.ClientOf(n.cluster.Journal())
+	servers := queue.ClientOf(n.cluster.Internal(door.Key{}).Journal())
 	_ = servers.Bus.Publish(enroll.DescriptionSubject(n.cfg.Realm, n.cluster.ID().Node.UUID.String()), "", d.Encode())
 }

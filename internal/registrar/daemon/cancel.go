@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/drain"
@@ -28,7 +29,7 @@ func (r *registrar) canceller() func(context.Context, lookup.Cancel) (int, error
 			// Log: The user in `by` cancels something through the dashboard or the API.
 			r.cfg.Logger.Info("dashboard cancels", slog.String("actor", c.Actor.String()), slog.String("id", c.ID), slog.String("owner", c.Owner), slog.Bool("all", c.All), slog.Bool("tree", c.Tree), slog.String("by", c.By), slog.String("reason", c.Reason))
 			// The user is no actor and has no id, so a fresh one goes with the name.
-			goOn, err = c.Do(n.As(ctx, c.By, identity.New()), n)
+			goOn, err = c.Do(n.Internal(door.Key{}).As(ctx, c.By, identity.New()), n)
 			return err
 		})
 		return goOn, err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -58,17 +59,17 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 	trusted := node(t, cluster.Config{Name: "trusted", Join: p.urls[0], Keys: p.shared})
 	machine := node(t, cluster.Config{Name: "machine", Join: p.urls[1], Keys: p.own})
 	run := journal.Run{ID: identity.New(), Node: trusted.ID().Node, Actor: trusted.ID(), By: "alice", State: journal.RunOK, Ended: time.Now()}
-	trusted.Journal().Report(journal.RunRecord{Run: run})
+	trusted.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
 	lists := func(n *cluster.Node, q journal.RunQuery) error {
 		q.Limit = 10
-		list, err := n.Journal().FindRuns(testkit.Soon(t), q)
+		list, err := n.Internal(door.Key{}).Journal().FindRuns(testkit.Soon(t), q)
 		if err == nil && len(list.Runs) == 0 {
 			return errors.New("no run: " + list.Doubt)
 		}
 		return err
 	}
 	asks := func(n *cluster.Node, r queue.Request) error {
-		_, err := queue.ClientOf(n.Journal()).Ask(testkit.Soon(t), r)
+		_, err := queue.ClientOf(n.Internal(door.Key{}).Journal()).Ask(testkit.Soon(t), r)
 		if queue.IsRefused(err, queue.Unknown) {
 			return nil
 		}
@@ -89,7 +90,7 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 			return asks(n, queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Owner: "bob"}})
 		},
 		"an explanation": func(n *cluster.Node) error {
-			_, err := n.Journal().Explain(testkit.Soon(t), run.ID.String())
+			_, err := n.Internal(door.Key{}).Journal().Explain(testkit.Soon(t), run.ID.String())
 			return err
 		},
 		"a cancel by last digits": func(n *cluster.Node) error {
@@ -108,7 +109,7 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 		})
 	}
 	testkit.Retry(t, func() error { return errors.Join(lists(machine, journal.RunQuery{ID: run.ID.String()}), machine.Err()) })
-	if list, err := machine.Journal().FindRuns(testkit.Soon(t), journal.RunQuery{Limit: 1}); err != nil || len(list.Runs) > 0 || list.Oldest.IsZero() {
+	if list, err := machine.Internal(door.Key{}).Journal().FindRuns(testkit.Soon(t), journal.RunQuery{Limit: 1}); err != nil || len(list.Runs) > 0 || list.Oldest.IsZero() {
 		t.Errorf("the question for nodes that keep runs gets %+v, %v", list, err)
 	}
 
@@ -117,7 +118,7 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 	testkit.Retry(t, func() error { return asks(trusted, waiting) })
 	for n, isTold := range map[*cluster.Node]bool{trusted: true, machine: false} {
 		testkit.Retry(t, func() error {
-			list, err := n.Journal().FindRuns(testkit.Soon(t), journal.RunQuery{ID: waiting.Record.Run.ID.String(), Limit: 1, Waits: true})
+			list, err := n.Internal(door.Key{}).Journal().FindRuns(testkit.Soon(t), journal.RunQuery{ID: waiting.Record.Run.ID.String(), Limit: 1, Waits: true})
 			if err == nil && (len(list.Runs) != 1 || (list.Runs[0].Waits != nil) != isTold) {
 				err = fmt.Errorf("%v asks why a run waits, and gets %+v", n.ID(), list)
 			}
@@ -148,7 +149,7 @@ func TestMachine_M1_sendsToTheQueueOnlyAsItself(t *testing.T) {
 		_, err := c.Ask(testkit.Soon(t), queue.StatusQuery{})
 		return err
 	}
-	testkit.Retry(t, func() error { return status(queue.ClientOf(trusted.Journal())) })
+	testkit.Retry(t, func() error { return status(queue.ClientOf(trusted.Internal(door.Key{}).Journal())) })
 	ring, err := keys.OpenKeyring(p.own, keys.Node)
 	if err != nil {
 		t.Fatal(err)
@@ -195,12 +196,12 @@ func TestMachine_M3_losesItsDirectConnectionsWithItsKey(t *testing.T) {
 	}
 	testkit.Eventually(t, "a direct connection", func() bool {
 		_, err := ping.Call(testkit.Soon(t), thief.Portal(actor.ID()), 1)
-		return err == nil && len(callee.Journal().Direct()) == 1
+		return err == nil && len(callee.Internal(door.Key{}).Journal().Direct()) == 1
 	})
 	if _, err := p.services[0].Remove(p.machine.Hash, enroll.Removal{By: "alice"}); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the end of all its connections", func() bool { return len(callee.Journal().Direct()) == 0 && thief.Err() != nil })
+	testkit.Eventually(t, "the end of all its connections", func() bool { return len(callee.Internal(door.Key{}).Journal().Direct()) == 0 && thief.Err() != nil })
 	if _, err := cluster.Start(testkit.Soon(t), cluster.Config{Join: p.urls[0], Keys: p.own}); !errors.Is(err, transport.ErrRefused) {
 		t.Errorf("a new node with the key: %v", err)
 	}

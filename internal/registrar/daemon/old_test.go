@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -193,7 +194,7 @@ func TestRegistrar_drainsAnOldNodeButNoProgram(t *testing.T) {
 	_, program := join("program")
 	n, node := join("a")
 	pool := journal.Pool{Actor: identity.ActorID{Name: "p", UUID: identity.New(), Node: n.ID().Node}}
-	defer n.Journal().AddPool(pool.Actor.UUID, func() journal.Pool { return pool })()
+	defer n.Internal(door.Key{}).Journal().AddPool(pool.Actor.UUID, func() journal.Pool { return pool })()
 	testkit.Eventually(t, "the drain", func() bool { begun, _ := node.State(); return begun })
 	if _, got := node.State(); got.Reason != refusalOfNode(n.ID().Node).Text || got.Grace == nil || *got.Grace < 24*time.Hour {
 		t.Errorf("got %v with the grace %v, want the refusal, and time for long work", got, got.Grace)

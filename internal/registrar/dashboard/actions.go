@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -87,7 +88,7 @@ func (d *Dashboard) cancelRuns(r *http.Request, u user) (result canceledRuns, er
 func stopRuns(ctx context.Context, n *cluster.Node, c *lookup.Cancel, all []journal.Run) canceledRuns {
 	// Act under the user's name, so that the runs name the user as their canceller. Each such use of a name needs a
 	// fresh caller id.
-	ctx = n.As(ctx, c.By, identity.New())
+	ctx = n.Internal(door.Key{}).As(ctx, c.By, identity.New())
 	ctx, end := runs.Client{Node: n}.BeginCancel(ctx, c.Reason, telemetry.ScopeRun)
 	defer end()
 	result := canceledRuns{Failed: []uncanceled{}}
@@ -160,7 +161,7 @@ func (d *Dashboard) cancelBatch(r *http.Request, u user) (result canceledBatch, 
 	err = d.cfg.WithNode(ctx, func(n *cluster.Node) (err error) {
 		begun := time.Now()
 		// n.As makes the user the canceller. It needs a fresh caller id for each use.
-		ctx, end := runs.Client{Node: n}.BeginCancel(n.As(inTraceOf(ctx, r), c.By, identity.New()), c.Reason, telemetry.ScopeBatch)
+		ctx, end := runs.Client{Node: n}.BeginCancel(n.Internal(door.Key{}).As(inTraceOf(ctx, r), c.By, identity.New()), c.Reason, telemetry.ScopeBatch)
 		defer end()
 		limited, stop := context.WithTimeout(ctx, maxAction)
 		defer stop()

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -213,7 +214,7 @@ func (f *fleet) measureCancels(size int, gateway, operator *cluster.Node, worker
 	// request starts a request at the gateway, with a context for each of do.
 	request := func(do ...func(ctx context.Context)) identity.UUID {
 		id := identity.New()
-		ctx, end, err := gateway.BeginRequest(within, "ann", id)
+		ctx, end, err := gateway.Internal(door.Key{}).BeginRequest(within, "ann", id)
 		f.must(err)
 		work.Go(func() {
 			defer end()
@@ -255,7 +256,7 @@ func (f *fleet) measureCancels(size int, gateway, operator *cluster.Node, worker
 			f.Errorf("runs with the id of a job: %+v, %v", list, err)
 		}
 	})
-	run, err := runs.Starter{Node: gateway}.Start(gateway.As(f.Context(), "ann", identity.New()), workers[2], job.Spec{Endpoint: "task", Unattended: time.Hour})
+	run, err := runs.Starter{Node: gateway}.Start(gateway.Internal(door.Key{}).As(f.Context(), "ann", identity.New()), workers[2], job.Spec{Endpoint: "task", Unattended: time.Hour})
 	f.must(err)
 	time.Sleep(time.Second)
 	f.count("to cancel a run by the last digits of its id", 100*time.Millisecond, few, func() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 )
 
 // service is the name under which a node offers its [Drainer].
@@ -36,7 +37,7 @@ func (r Request) String() string {
 // Ask makes a node drain and then exit. It returns how long the node's work may still go on. If the node has no
 // [Drainer], the error matches [cluster.ErrNotFound].
 func Ask(ctx context.Context, from *cluster.Node, node identity.NodeID, r Request) (left time.Duration, err error) {
-	return begin.Call(ctx, from.Service(node, service), r)
+	return begin.Call(ctx, from.Internal(door.Key{}).Service(node, service), r)
 }
 
 // A Drainer drains one node. The deadline of a drain can only move closer, because a service manager may rely on it.
@@ -57,7 +58,7 @@ type Drainer struct {
 // called for each request, and must lead to a call of [Drainer.Wait].
 func Provide(n *cluster.Node, grace time.Duration, asked func(Request)) (*Drainer, error) {
 	d := &Drainer{Work: n.Drain, grace: grace, asked: asked, moved: make(chan struct{}, 1)}
-	return d, n.Offer(service, begin.Serve(d.serve))
+	return d, n.Internal(door.Key{}).Offer(service, begin.Serve(d.serve))
 }
 
 func (d *Drainer) serve(_ context.Context, r Request) (time.Duration, error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -32,7 +33,7 @@ func TestStart_leavesOutAliasesForAnEarlierManager(t *testing.T) {
 		start := func(_ context.Context, r earlierStart) (runs.Started, error) {
 			return runs.Started{Run: journal.Run{ID: r.ID, State: journal.RunRunning}}, nil
 		}
-		f.cluster.check(n.Offer(runs.Service, cluster.Func[earlierStart, runs.Started](runs.StartOnce).Serve(start)))
+		f.cluster.check(n.Internal(door.Key{}).Offer(runs.Service, cluster.Func[earlierStart, runs.Started](runs.StartOnce).Serve(start)))
 		actor, err := n.Spawn(f.Context(), "farm")
 		f.cluster.check(err)
 		spec := jobSpec(1)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -277,7 +278,7 @@ func TestRetry_skipsARunWhoseAfterIsNoLongerKept(t *testing.T) {
 		spec.After, spec.AfterAny = identity.New(), true
 		record := runs.RecordOf(identity.New(), other.Actor, "alice", &spec, false)
 		record.Run.State, record.Run.Ended = journal.RunFailed, time.Now()
-		m.node.Journal().Report(*record)
+		m.node.Internal(door.Key{}).Journal().Report(*record)
 		time.Sleep(time.Second)
 		again := batches.Retry{Also: []string{batches.AlsoCanceled}}
 		got, err := batches.ClientOf(f.Node).Retry(f.Context(), batches.Selection{ID: batch}, "alice", again)

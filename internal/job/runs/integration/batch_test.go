@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -94,7 +95,7 @@ func TestLongQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
 		},
 		"the cancel is kept": func(f *farm, a *machine, batch identity.UUID) {
 			time.Sleep(4 * time.Second)
-			f.cluster.check(f.Node.Journal().KeepCancels(f.Context(), []journal.KeptCancel{{ID: identity.New(), Node: a.node.ID().Node, Batch: batch}}))
+			f.cluster.check(f.Node.Internal(door.Key{}).Journal().KeepCancels(f.Context(), []journal.KeptCancel{{ID: identity.New(), Node: a.node.ID().Node, Batch: batch}}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -131,7 +132,7 @@ func TestCancelBatch_countsWhatAKillEndsAfterACancel(t *testing.T) {
 		cancel := func(kill bool) int {
 			ctx, stop := context.WithTimeout(f.as("alice"), time.Second)
 			defer stop()
-			answer, _ := runs.CancelBatch.Call(ctx, f.Node.Service(a.ID().Node, runs.Service), runs.BatchCancellation{Batch: batch, Kill: kill})
+			answer, _ := runs.CancelBatch.Call(ctx, f.Node.Internal(door.Key{}).Service(a.ID().Node, runs.Service), runs.BatchCancellation{Batch: batch, Kill: kill})
 			return answer.Runs
 		}
 		cancel(false)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -99,7 +100,7 @@ func TestStop_outlastsAClientThatLeavesBeforeTheNodeIsLost(t *testing.T) {
 		run := f.submitLong()
 		leaver := runs.Client{Node: f.cluster.Node("leaver")}
 		f.cluster.Isolate(a.node)
-		ctx, leave := context.WithCancel(leaver.Node.As(f.Context(), "bob", identity.New()))
+		ctx, leave := context.WithCancel(leaver.Node.Internal(door.Key{}).As(f.Context(), "bob", identity.New()))
 		var stopping sync.WaitGroup
 		stopping.Go(func() { _, _ = leaver.Stop(ctx, runs.Order{ID: run.ID.String(), Reason: "enough"}) })
 		time.Sleep(1100 * time.Millisecond)

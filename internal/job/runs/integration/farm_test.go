@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -143,7 +144,9 @@ func (f *farm) flake(ctx context.Context, c *counter) error {
 	return errors.New("not yet")
 }
 
-func (f *farm) as(name string) context.Context { return f.Node.As(f.Context(), name, identity.New()) }
+func (f *farm) as(name string) context.Context {
+	return f.Node.Internal(door.Key{}).As(f.Context(), name, identity.New())
+}
 
 func jobSpec(n int) job.Spec {
 	return job.Spec{Endpoint: "job", Arg: []byte(strconv.Itoa(n)), Unattended: runs.Forever}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -56,7 +57,7 @@ func TestQueue_completesAStartOfThePreviousRelease(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		spec, id := keyed(jobSpec(0)), identity.New()
-		_, err := f.Node.Journal().ClaimKey(f.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: id, Owner: "alice"})
+		_, err := f.Node.Internal(door.Key{}).Journal().ClaimKey(f.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: id, Owner: "alice"})
 		f.cluster.check(err)
 		if run := f.submit(spec); run.ID != id || f.verdict(run) != "ok" {
 			f.Errorf("got %+v, want a success of run %v", run, id)
@@ -79,7 +80,7 @@ func TestStart_aCrashAtAnyMomentBlocksNoKey(t *testing.T) {
 				var wg sync.WaitGroup
 				defer wg.Wait()
 				wg.Go(func() {
-					_, _ = runs.Starter{Node: gateway}.Start(gateway.As(f.Context(), "alice", identity.New()), first, spec)
+					_, _ = runs.Starter{Node: gateway}.Start(gateway.Internal(door.Key{}).As(f.Context(), "alice", identity.New()), first, spec)
 				})
 				time.Sleep(after)
 				f.cluster.Kill(map[string]*cluster.Node{"gateway": gateway, "node": a.node}[victim])
@@ -163,9 +164,9 @@ func TestID_ofOtherWorkGivesARunNoPowerOverThat(t *testing.T) {
 		actor, err := f.Node.Spawn(f.Context(), "bystander")
 		f.cluster.check(err)
 		alices := identity.New()
-		f.stick(f.Node.As(f.Context(), "alice", alices), 0)
+		f.stick(f.Node.Internal(door.Key{}).As(f.Context(), "alice", alices), 0)
 		for kind, id := range map[string]identity.UUID{runs.KindJob: alices, runs.KindActor: actor.ID().UUID} {
-			run, err := f.Starter().Queue(f.Node.As(f.Context(), "eve", id), "stubborn", jobSpec(0))
+			run, err := f.Starter().Queue(f.Node.Internal(door.Key{}).As(f.Context(), "eve", id), "stubborn", jobSpec(0))
 			f.cluster.check(err)
 			time.Sleep(time.Second)
 			for _, kill := range []bool{false, true} {

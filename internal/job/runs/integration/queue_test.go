@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -154,7 +155,7 @@ func TestQueue_usesItsOwnManagerIfRegistrarsNameNone(t *testing.T) {
 			f.Fatalf("the managers are %v, %v; want none", list.Keepers, err)
 		}
 		spec := job.Spec{Endpoint: "sleep", Arg: []byte("1"), Unattended: runs.Forever}
-		if run, err := (runs.Starter{Node: a.node}).Queue(a.node.As(f.Context(), "alice", identity.New()), "bare", spec); err != nil || f.verdict(run) != "ok" {
+		if run, err := (runs.Starter{Node: a.node}).Queue(a.node.Internal(door.Key{}).As(f.Context(), "alice", identity.New()), "bare", spec); err != nil || f.verdict(run) != "ok" {
 			f.Errorf("the run is %q, %v", run.State, err)
 		}
 	})
@@ -209,7 +210,7 @@ func cancelBatchOf(t *testing.T, n int) {
 				f.Fatalf("a run is %q", run.Verdict())
 			}
 		}
-		if !slices.ContainsFunc(a.node.Journal().Events(), func(e journal.Event) bool { return e.Kind == journal.RunEnded && e.Wave == f.Wave }) {
+		if !slices.ContainsFunc(a.node.Internal(door.Key{}).Journal().Events(), func(e journal.Event) bool { return e.Kind == journal.RunEnded && e.Wave == f.Wave }) {
 			f.Error("the run that worked has not ended by this cancel")
 		}
 		if got := f.started(); !slices.Equal(got, []int{longJob, n - 1}) || len(list.Runs) != n-1 {

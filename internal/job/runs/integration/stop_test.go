@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -79,7 +80,7 @@ func TestStop_aBatchHidesNeitherAJobNorARun(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		job, run := identity.New(), f.submitLong()
-		call := f.stick(f.Node.As(f.Context(), "alice", job), 0)
+		call := f.stick(f.Node.Internal(door.Key{}).As(f.Context(), "alice", job), 0)
 		for id, want := range map[identity.UUID]string{job: runs.KindJob, run.ID: runs.KindRun} {
 			decoy := f.submitAs("eve", id)
 			s, err := f.Stop(f.as("bob"), runs.Order{ID: id.String()})
@@ -99,10 +100,10 @@ func TestStop_anOwnerCancelsOnlyTheirOwnWork(t *testing.T) {
 		f.add("a")
 		batch, job := identity.New(), identity.New()
 		alices, eves := f.submitAs("alice", batch), f.submitAs("eve", batch)
-		call := f.stick(f.Node.As(f.Context(), "alice", job), 0)
+		call := f.stick(f.Node.Internal(door.Key{}).As(f.Context(), "alice", job), 0)
 		actor, err := f.Node.Spawn(f.Context(), "eve")
 		f.cluster.check(err)
-		actors := f.stick(f.Node.As(f.Context(), "eve", actor.ID().UUID), 0)
+		actors := f.stick(f.Node.Internal(door.Key{}).As(f.Context(), "eve", actor.ID().UUID), 0)
 		for what, id := range map[string]identity.UUID{
 			"a run": alices.ID, "a job": job, "a context": call.context, "an actor of her name": actor.ID().UUID, "a context of that actor": actors.context,
 		} {
@@ -267,7 +268,7 @@ func TestStop_doesNotTakeAnEndedRunForAJobWithTheSameDigits(t *testing.T) {
 		}
 		job := identity.New()
 		copy(job[12:], run.ID[12:])
-		f.stick(f.Node.As(f.Context(), "alice", job), 0)
+		f.stick(f.Node.Internal(door.Key{}).As(f.Context(), "alice", job), 0)
 		if s, err := f.Stop(f.as("bob"), order); !errors.As(err, new(*journal.AmbiguousError)) {
 			f.Errorf("with the job: %v, %v", s, err)
 		}
@@ -328,7 +329,7 @@ func TestStop_cancelsAWaitingRequestBesideASilentNode(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		id := identity.New()
-		request, end, err := f.add("a").node.BeginRequest(f.Context(), "alice", id)
+		request, end, err := f.add("a").node.Internal(door.Key{}).BeginRequest(f.Context(), "alice", id)
 		f.cluster.check(err)
 		context.AfterFunc(request, end)
 		f.cluster.Isolate(f.add("b").node)
@@ -348,7 +349,7 @@ func TestStart_leavesItsCancelForANodeThatDoesNotAnswer(t *testing.T) {
 		time.Sleep(time.Minute)
 		f.cluster.Cut(a.node, f.Node) // The start arrives, and its answer is lost.
 		id := identity.New()
-		ctx, cancel := context.WithCancelCause(f.Node.As(f.Context(), "alice", id))
+		ctx, cancel := context.WithCancelCause(f.Node.Internal(door.Key{}).As(f.Context(), "alice", id))
 		time.AfterFunc(time.Second, func() {
 			cancel(&cluster.Canceled{Canceller: f.Node.ID(), Cause: errors.New("enough"), Wave: identity.New()})
 		})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -52,7 +53,7 @@ func (f *storedFarm) add(name string) *machine {
 func (f *storedFarm) withoutNodes() { f.cluster.check(f.replace(f.add("gone"), time.Minute)) }
 
 func (f *storedFarm) status() (q queue.Queue) {
-	status, err := queue.ClientOf(f.Node.Journal()).Status(f.Context())
+	status, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Status(f.Context())
 	f.cluster.check(err)
 	return status.Queues[slices.IndexFunc(status.Queues, func(q queue.Queue) bool { return q.Actor == "farm" })]
 }
@@ -153,7 +154,7 @@ func TestStored_Q2_Q3_runsEachOnceIfMessagesAreLost(t *testing.T) {
 func (f *storedFarm) assign(m *machine) journal.Run {
 	node := m.node.ID().Node
 	want := queue.Want{Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Actor: identity.ActorID{Name: "farm", UUID: identity.New(), Node: node}, Workers: 1, Endpoints: []string{"job"}}
-	a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), &queue.Exchange{Node: node, Wants: []queue.Want{want}})
+	a, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Ask(f.Context(), &queue.Exchange{Node: node, Wants: []queue.Want{want}})
 	f.cluster.check(err)
 	return a.Assigned[0].Run
 }
@@ -260,12 +261,12 @@ func TestStored_Q6_theCancelOfABatchEndsAllOfIt(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		cancel := queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, By: f.Node.ID()}}
 		late := &runs.Addition{ID: identity.New(), By: "alice", Actor: "farm", Spec: job.Spec{Endpoint: "job", Batch: batch}}
-		if a, err := queue.ClientOf(f.Node.Journal()).Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
+		if a, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
 			f.Fatalf("the first answer is %+v, %v", a, err)
 		}
 		_, err := f.Starter().Add(f.Context(), late)
 		f.cluster.check(err)
-		if a, err := queue.ClientOf(f.Node.Journal()).Cancel(f.Context(), *cancel.Cancel); a.Count != 300-256 || err != nil {
+		if a, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Cancel(f.Context(), *cancel.Cancel); a.Count != 300-256 || err != nil {
 			f.Errorf("the rest of the cancel has ended %d runs, %v", a.Count, err)
 		}
 		if now, err := f.Find(f.Context(), late.ID.String()); err != nil || now.State != journal.RunCanceled {
@@ -302,7 +303,7 @@ func TestStored_Q7_holdsTheRunsOfABackup(t *testing.T) {
 		if len(f.started()) != 4 || f.status().Held != 3 || err != nil || !strings.HasPrefix(run.Reason, "on hold") {
 			f.Fatalf("after the restore, these have begun: %v; the queue is %+v, and a run is %+v, %v", f.started(), f.status(), run, err)
 		}
-		n, err := queue.ClientOf(f.Node.Journal()).Release(f.Context(), queue.Selection{Actor: "farm"})
+		n, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Release(f.Context(), queue.Selection{Actor: "farm"})
 		if got := f.verdicts(all); n != 3 || err != nil || got["ok"] != 3 || len(f.started()) != 7 {
 			f.Errorf("%d runs were released, %v, and have ended as %v", n, err, got)
 		}
@@ -314,7 +315,7 @@ func TestStored_Q7_freesTheRoomOfHeldRunsThatHaveRun(t *testing.T) {
 		f.withoutNodes()
 		_, err := f.Starter().Queue(f.as("alice"), "declared", jobSpec(0))
 		f.cluster.check(err)
-		before, err := queue.ClientOf(f.Node.Journal()).Status(f.Context())
+		before, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Status(f.Context())
 		f.cluster.check(err)
 		all := f.submitAll(3)
 		var backup bytes.Buffer
@@ -326,7 +327,7 @@ func TestStored_Q7_freesTheRoomOfHeldRunsThatHaveRun(t *testing.T) {
 		f.cluster.check(err)
 		f.restart()
 		time.Sleep(2 * time.Minute)
-		if after, err := queue.ClientOf(f.Node.Journal()).Status(f.Context()); err != nil || after.Total().Waiting != 1 || after.Bytes != before.Bytes {
+		if after, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Status(f.Context()); err != nil || after.Total().Waiting != 1 || after.Bytes != before.Bytes {
 			f.Errorf("the queue is %+v, %v; want one run with %d bytes", after, err, before.Bytes)
 		}
 	})
@@ -431,12 +432,12 @@ func TestStored_ordersByPriorityAndKeepsThePauseOfABatch(t *testing.T) {
 				s.AtOnce = 1
 			}))
 		}
-		_, err := queue.ClientOf(f.Node.Journal()).ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(true)})
+		_, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(true)})
 		f.cluster.check(err)
 		f.restart()
 		f.add("a")
 		f.add("b")
-		state, err := queue.ClientOf(f.Node.Journal()).ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(false)})
+		state, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).ChangeBatch(f.Context(), queue.BatchChange{ID: batch, Paused: new(false)})
 		if want := (queue.Batch{Limit: 1, Waiting: 4}); err != nil || state != want {
 			f.Errorf("the batch is %+v, %v; want %+v", state, err, want)
 		}
@@ -498,7 +499,7 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 			f.Errorf("after a cancel at the node, the run is %q, %v", end.Verdict(), err)
 		}
 		// The library cancels queued and running work at once, so a run may take the freed worker before its cancel arrives.
-		_, err := f.Node.StopOwner(f.as("carol"), "alice", errors.New("by owner"))
+		_, err := f.Node.Internal(door.Key{}).StopOwner(f.as("carol"), "alice", errors.New("by owner"))
 		f.cluster.check(err)
 		for _, run := range all[2:] {
 			if got := f.verdict(run); got != "canceled by carol@client: by owner" {

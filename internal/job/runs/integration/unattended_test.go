@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/job/unattended"
@@ -40,7 +41,7 @@ func whileFollowed(t *testing.T, test func(*followed)) {
 				spec := jobSpec(longJob)
 				spec.Unattended = 5 * time.Second
 				var err error
-				f.run, err = runs.Starter{Node: f.gate.Node, Gateway: f.gate.Gateway}.Queue(f.gate.Node.As(f.Context(), "alice", identity.New()), "farm", spec)
+				f.run, err = runs.Starter{Node: f.gate.Node, Gateway: f.gate.Gateway}.Queue(f.gate.Node.Internal(door.Key{}).As(f.Context(), "alice", identity.New()), "farm", spec)
 				f.cluster.check(err)
 				f.attach()
 				defer f.detach()
@@ -59,7 +60,7 @@ func (f *followed) startGateway() {
 }
 
 func (f *followed) attach() {
-	ctx, leave := context.WithCancel(f.gate.Node.As(f.Context(), "alice", identity.New()))
+	ctx, leave := context.WithCancel(f.gate.Node.Internal(door.Key{}).As(f.Context(), "alice", identity.New()))
 	f.leave = leave
 	f.reading.Go(func() { f.gate.Attach(ctx, f.run, runs.View{}, runs.Reader{}) })
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -62,7 +63,7 @@ func TestUnique_Q17LearnsOfACancelFromTheNode(t *testing.T) {
 		old := f.beginSlowToEnd()
 		ctx, stop := context.WithTimeout(f.as("bob"), time.Second)
 		defer stop()
-		if _, err := runs.CancelRun.Call(ctx, f.Node.Service(old.Node, runs.Service), runs.Cancellation{ID: old.ID}); err == nil {
+		if _, err := runs.CancelRun.Call(ctx, f.Node.Internal(door.Key{}).Service(old.Node, runs.Service), runs.Cancellation{ID: old.ID}); err == nil {
 			f.Fatal("the run has ended without its cleanup")
 		}
 		if next := f.submitWith(1, asDoc); next.ID == old.ID {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/unattended"
@@ -74,6 +75,6 @@ func (p *accessProbes) send(gateway string) unattended.Access {
 
 // hasRegistrar reports whether a registrar answers. The question does not matter, but no cache may answer it.
 func hasRegistrar(ctx context.Context, n *cluster.Node) bool {
-	_, err := n.Expects(ctx, runs.Service)
+	_, err := n.Internal(door.Key{}).Expects(ctx, runs.Service)
 	return err == nil
 }

@@ -207,7 +207,7 @@ func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	requeue := taken.takeRequeue()
 	c.outbox.addEnd(record, requeue)
 	if record.Size() > maxEndSize && !record.Run.MayRetry() {
-		c.node.Journal().Report(record)
+		c.node.Internal(door.Key{}).Journal().Report(record)
 		// The flags say that this copy lacks the arguments, the result and the output.
 		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
 	}

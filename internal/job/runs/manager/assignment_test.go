@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -41,7 +42,7 @@ func TestAssigned_isNeitherBegunNorRenewedUnlessTheNodeHasAskedForIt(t *testing.
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.queueSpec(leased)
-		queue.ClientOf(w.far.Journal()).Bus = leasingDispatcher{d}
+		queue.ClientOf(w.far.Internal(door.Key{}).Journal()).Bus = leasingDispatcher{d}
 		w.offerRuns("alice", 1, "none")
 		d.heard()
 		w.notify(queue.Notice{Unbegun: d.unbegun()})

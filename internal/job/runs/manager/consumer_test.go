@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -152,7 +153,7 @@ func (d *dispatcher) workers() (n int) {
 
 // emptyQueue gives the manager a dispatcher that assigns no run.
 func (w *world) emptyQueue() *dispatcher {
-	q := queue.ClientOf(w.far.Journal())
+	q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 	d := &dispatcher{Bus: q.Bus, isAssigned: true}
 	q.Bus = d
 	return d
@@ -180,7 +181,7 @@ func (w *world) offerSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatch
 // queueSpec is offerSpec without the offer.
 func (w *world) queueSpec(spec job.Spec, prepare ...func(*dispatcher)) *dispatcher {
 	spec.Unattended = runs.Forever
-	q := queue.ClientOf(w.far.Journal())
+	q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 	d := &dispatcher{Bus: q.Bus}
 	d.run = journal.Run{ID: identity.New(), By: "alice", Node: w.far.ID().Node, State: journal.RunQueued, Since: time.Now(), Moves: 1, Group: spec.Group, Unique: spec.Unique}
 	d.waiting.Request = queue.Marshal(runs.StoredRequest{Spec: spec})

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -154,7 +155,7 @@ func (m *Manager) publishEnd(r *run) {
 	// The wave identifies the cancel that ended the run, if any. All may read events, so private error texts are
 	// hidden.
 	e.Wave, e.Reason = r.wave, r.publicReason()
-	m.node.Journal().Add(&e)
+	m.node.Internal(door.Key{}).Journal().Add(&e)
 	r.wakeReaders()
 	m.keepIn(&m.ended, r)
 }
@@ -258,7 +259,7 @@ var errOnlyStandIn = errors.New("the search has found only the stand-in of the r
 func (m *Manager) stopContexts(r *run) error {
 	ctx, stop := context.WithTimeout(m.left, goneTimeout)
 	defer stop()
-	targets, err := m.node.Locate(ctx, r.id.String())
+	targets, err := m.node.Internal(door.Key{}).Locate(ctx, r.id.String())
 	by := m.snapshot(r).By
 	targets = slices.DeleteFunc(targets, func(t journal.Target) bool { return t.Opener.Name != by || t.Opener.UUID != r.id })
 	if len(targets) == 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -23,7 +24,7 @@ func TestEnd_ofAGroupWaitsForItsHandlerAfterALostLink(t *testing.T) {
 		}).WithCancelGrace(time.Minute))
 		silent := identity.NodeID{Name: "silent", UUID: identity.New()}
 		known := func() ([]identity.NodeID, []identity.ActorID) { return []identity.NodeID{other.ID().Node, silent}, nil }
-		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Journal()).Bus, Known: known}).Serve()
+		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus, Known: known}).Serve()
 		w.must(err)
 		defer stop()
 

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	leases "github.com/tandem-actors/tandem/internal/actor/lease"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -122,7 +123,7 @@ var errNoEntity = job.Refuse(job.CodeBusy, errors.New("its entity is not availab
 //
 // The node remembers where an entity ran, also after its end. With isUncached, the search does not rely on that.
 func (m *Manager) awaitEntity(waiting context.Context, r *run, spec *job.Spec, isUncached bool) (p *cluster.Portal, endpoint *goworker.Endpoint, err error) {
-	ctx := m.node.As(waiting, r.assignment.run.By, identity.New()) // The id of the run is only for its work.
+	ctx := m.node.Internal(door.Key{}).As(waiting, r.assignment.run.By, identity.New()) // The id of the run is only for its work.
 	if isUncached {
 		ctx = context.WithValue(ctx, spread.UncachedKey{}, true)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -84,7 +85,7 @@ func FuzzAnswer_leavesTheManagerWorking(f *testing.F) {
 			return
 		}
 		inWorld(t, Limits{}, func(w *world) {
-			q := queue.ClientOf(w.far.Journal())
+			q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 			d := cannedDispatcher{q.Bus, make(chan []byte, 1)}
 			d.answer <- data
 			q.Bus = d

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -75,7 +76,7 @@ func (m *Manager) Losses() (l Losses) {
 		if m.hasEndedForGood(r) {
 			l.Ended = append(l.Ended, r.id)
 		}
-		if !m.node.Journal().IsReported(r.id) {
+		if !m.node.Internal(door.Key{}).Journal().IsReported(r.id) {
 			l.Unstored = append(l.Unstored, r.id)
 		}
 	}
@@ -94,7 +95,7 @@ func (m *Manager) Losses() (l Losses) {
 		}
 	}
 	for id, end := range m.outbox.ends { // m may have forgotten these runs.
-		isWaiting := end.mayBeDropped || !m.node.Journal().IsReported(id)
+		isWaiting := end.mayBeDropped || !m.node.Internal(door.Key{}).Journal().IsReported(id)
 		if isWaiting && !m.consumer.holds(id) {
 			l.Unstored = append(l.Unstored, id)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/pool"
@@ -119,7 +120,7 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.stopped, m.stop = context.WithCancel(context.Background())
 	m.taking, m.endTaking = context.WithCancel(m.stopped)
 	m.actors.node = n
-	m.dispatcher = queue.ClientOf(n.Journal())
+	m.dispatcher = queue.ClientOf(n.Internal(door.Key{}).Journal())
 	// callers checks that the nodes and commands which call m are of a compatible release.
 	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
 	// applied records when each cancel that the registrars kept for this node last arrived.
@@ -188,7 +189,7 @@ func (m *Manager) serve() error {
 	// registrars. It ends when the node leaves the queue, which other methods see through m.left.
 	exchanging, stop := context.WithCancel(context.Background())
 	m.left, m.stopExchanges = exchanging, stop
-	err := n.Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
+	err := n.Internal(door.Key{}).Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
 		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.logs.has), runs.CancelBatch.Serve(m.cancelBatch),
 		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun),
 		runs.AttachLog.Serve(m.attachLog), runs.PeekLog.Serve(m.peek), job.WatchOutput.Serve(m.watchOutput))
@@ -216,7 +217,7 @@ func (m *Manager) serve() error {
 		m.working.Go(func() { m.successor.Run(exchanging, q, n.ID().Node) })
 	}
 	// From now on, the registrars can ask m for its runs.
-	n.Journal().KeepRuns(m)
+	n.Internal(door.Key{}).Journal().KeepRuns(m)
 	return nil
 }
 

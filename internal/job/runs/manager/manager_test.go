@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -113,7 +114,9 @@ func (w *world) spawn(n *cluster.Node, with ...cluster.Endpoint) {
 }
 
 // service returns the manager's endpoints, without the retries and fallbacks of a client.
-func (w *world) service() *cluster.Portal { return w.Node.Service(w.far.ID().Node, runs.Service) }
+func (w *world) service() *cluster.Portal {
+	return w.Node.Internal(door.Key{}).Service(w.far.ID().Node, runs.Service)
+}
 
 func (w *world) must(err error) {
 	w.Helper()
@@ -122,7 +125,9 @@ func (w *world) must(err error) {
 	}
 }
 
-func (w *world) as(name string) context.Context { return w.Node.As(w.Context(), name, identity.New()) }
+func (w *world) as(name string) context.Context {
+	return w.Node.Internal(door.Key{}).As(w.Context(), name, identity.New())
+}
 
 func (w *world) try(spec job.Spec) (journal.Run, error) {
 	return w.Starter().Start(w.as("alice"), w.actor, spec)
@@ -175,7 +180,7 @@ func TestAttach_losesAndRepeatsNothing(t *testing.T) {
 		if last, _ := w.read(run, runs.View{Tail: new(uint64(2))}, time.Second); strings.Join(last, "") != "89" {
 			w.Errorf("the last two are %v", last)
 		}
-		if slices.ContainsFunc(w.far.Journal().Events(), func(e journal.Event) bool { return e.Wave != identity.UUID{} }) {
+		if slices.ContainsFunc(w.far.Internal(door.Key{}).Journal().Events(), func(e journal.Event) bool { return e.Wave != identity.UUID{} }) {
 			w.Error("a reader that left, or the good end, is recorded as a cancel")
 		}
 	})
@@ -417,10 +422,10 @@ func TestStart_leavesNoWorkBehindItsDeadline(t *testing.T) {
 		must(err)
 		defer m.Wait()
 		defer m.Stop(errors.New("the test is over"))
-		must(n.Offer("math", endpoints...)) // Unlike an actor, it needs no registrar.
-		p := n.Service(n.ID().Node, "math")
+		must(n.Internal(door.Key{}).Offer("math", endpoints...)) // Unlike an actor, it needs no registrar.
+		p := n.Internal(door.Key{}).Service(n.ID().Node, "math")
 
-		ctx, stop := context.WithTimeout(n.As(t.Context(), "alice", identity.New()), 100*time.Millisecond)
+		ctx, stop := context.WithTimeout(n.Internal(door.Key{}).As(t.Context(), "alice", identity.New()), 100*time.Millisecond)
 		defer stop()
 		_, err = m.start(ctx, runs.StartRequest{ID: identity.New(), Actor: p.ID(), Spec: job.Spec{Endpoint: "count", Arg: []byte("1000"), Unattended: runs.Forever}})
 		synctest.Wait()

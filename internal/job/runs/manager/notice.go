@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
@@ -43,5 +44,5 @@ func (m *Manager) TakeLent(l lend.Loan, worker lend.Hold) { m.consumer.takeLent(
 func (m *Manager) stopTaking() {
 	m.consumer.close()
 	m.endTaking()
-	m.node.Journal().KeepRuns(m) // This tells the registrars.
+	m.node.Internal(door.Key{}).Journal().KeepRuns(m) // This tells the registrars.
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -242,7 +243,7 @@ func (o *outbox) releaseStored() (resend []journal.RunRecord) {
 		end.mayBeDropped = end.mayBeDropped || mayOverflow
 		// The final record is still on its way: the queue has yet to confirm it (isHeld), or the journal has yet to
 		// send it.
-		if o.isHeld(id) || !o.node.Journal().IsReported(id) {
+		if o.isHeld(id) || !o.node.Internal(door.Key{}).Journal().IsReported(id) {
 			continue
 		}
 		if end.mayBeDropped {

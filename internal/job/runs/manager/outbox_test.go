@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -275,7 +276,7 @@ func TestNotes_doNotWaitForTheDownloadOfAnotherRun(t *testing.T) {
 		time.Sleep(time.Second) // Nothing else is being written then.
 		d := w.queueSpec(job.Spec{Endpoint: "nap", Arg: []byte("1")})
 		d.latency = 10 * time.Millisecond
-		queue.ClientOf(w.far.Journal()).Bus = slowStore{d}
+		queue.ClientOf(w.far.Internal(door.Key{}).Journal()).Bus = slowStore{d}
 		w.offerRuns("alice", 2, "nap")
 		time.Sleep(noteTimeout)
 		if begun.Load() != 1 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -91,7 +92,7 @@ func TestAttach_refusesAReaderThatAnswersNoAnnouncements(t *testing.T) {
 		type reader = cluster.Parent[cluster.None, runs.Update, cluster.None]
 		run := w.start("count", 1, runs.Forever)
 		leave := func(context.Context, *reader, journal.Run) error { return nil }
-		_, err := runs.AttachRun.Open(w.Context(), w.Node.Service(run.Node, runs.Service), runs.Attachment{ID: run.ID}, leave)
+		_, err := runs.AttachRun.Open(w.Context(), w.Node.Internal(door.Key{}).Service(run.Node, runs.Service), runs.Attachment{ID: run.ID}, leave)
 		if err == nil || !strings.Contains(err.Error(), "command or gateway near") {
 			w.Errorf("got %v, want a refusal that names the reader", err)
 		}

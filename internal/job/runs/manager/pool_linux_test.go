@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -71,7 +72,7 @@ func TestPrefetch_R18_feedsAPool(t *testing.T) {
 	frozen := func(m *Manager) { m.now = func() process.Instant { return start } }
 	withPool(t, func(w *world) {
 		spec := job.Spec{Endpoint: "run", Program: new(job.ExecArgs), NoInput: true, Unattended: runs.Forever}
-		q := queue.ClientOf(w.far.Journal())
+		q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 		b := &backlog{Bus: q.Bus, spec: &spec, needsOption: true, waiting: map[string][]int{"alice": naps(total, 0)}}
 		q.Bus = b
 		var got backlogCounts

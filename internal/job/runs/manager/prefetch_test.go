@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -104,7 +105,7 @@ func (w *world) offerBacklog(b *backlog) *backlog {
 		}
 		return ms, pause(ctx, time.Duration(ms)*time.Millisecond)
 	}).WithLimit(1))
-	q := queue.ClientOf(w.far.Journal())
+	q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 	b.Bus, q.Bus = q.Bus, b
 	for owner, all := range maps.Clone(b.waiting) {
 		w.offerRuns(owner, len(all), "nap")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
@@ -31,7 +32,7 @@ func TestProxy_takesRunsOnlyForANodeWithoutAManager(t *testing.T) {
 					<-ctx.Done()
 					return false, ctx.Err()
 				}
-				if err := other.Offer(runs.Service, runs.HasRun.Serve(hang)); err != nil {
+				if err := other.Internal(door.Key{}).Offer(runs.Service, runs.HasRun.Serve(hang)); err != nil {
 					w.Fatal(err)
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -56,7 +57,7 @@ func (m *Manager) report(r *run) {
 		if r.firstRecord != nil {
 			*r.firstRecord = record
 		}
-		m.node.Journal().Report(record)
+		m.node.Internal(door.Key{}).Journal().Report(record)
 		return
 	}
 	d := runs.DetailsOf(&r.End)
@@ -93,7 +94,7 @@ func (m *Manager) report(r *run) {
 		m.consumer.addEnd(r.assignment, record)
 		return
 	}
-	m.node.Journal().Report(record)
+	m.node.Internal(door.Key{}).Journal().Report(record)
 	// The journal may drop the record under load. The outbox then resends it to the dispatcher.
 	queue.Trim(&record)
 	m.outbox.addEnd(record, nil)
@@ -131,12 +132,12 @@ func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
 	for _, r := range all {
 		// A run from the queue reports its end to the dispatcher, and m.consumer holds it until that is confirmed.
 		// Other runs report through the journal.
-		if r.Run.IsOver() && (m.consumer.holds(r.id) || !m.node.Journal().IsReported(r.id)) {
+		if r.Run.IsOver() && (m.consumer.holds(r.id) || !m.node.Internal(door.Key{}).Journal().IsReported(r.id)) {
 			ends = append(ends, r.listed())
 		}
 	}
 	m.mu.Unlock()
-	if m.node.Journal().StoreEnds(ends...) {
+	if m.node.Internal(door.Key{}).Journal().StoreEnds(ends...) {
 		return nil
 	}
 	m.outbox.awaitSync()
@@ -204,8 +205,8 @@ func (m *Manager) announce(ctx context.Context, r *run) (isListed bool) {
 	r.firstRecord = nil
 	m.mu.Unlock()
 	if record.Run.Batch != (identity.UUID{}) {
-		return m.node.Journal().Confirm(ctx, record) == nil
+		return m.node.Internal(door.Key{}).Journal().Confirm(ctx, record) == nil
 	}
-	m.node.Journal().Announce(ctx, record)
+	m.node.Internal(door.Key{}).Journal().Announce(ctx, record)
 	return true
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -17,7 +18,7 @@ func TestCancel_R9_saysIfTheEndIsNotStored(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		run := w.start("count", 100, runs.Forever)
 		time.Sleep(5 * time.Second)
-		got, err := runs.CancelRun.Call(w.as("bob"), w.Node.Service(run.Node, runs.Service), runs.Cancellation{ID: run.ID})
+		got, err := runs.CancelRun.Call(w.as("bob"), w.Node.Internal(door.Key{}).Service(run.Node, runs.Service), runs.Cancellation{ID: run.ID})
 		if err != nil || got.State != journal.RunCanceled || !got.Unconfirmed {
 			w.Errorf("the answer is %+v, %v", got, err)
 		}
@@ -28,7 +29,7 @@ func TestCancel_R9_saysIfTheEndIsNotStored(t *testing.T) {
 // counts the requests for a receipt.
 func (w *world) keepHistory(cancels ...journal.KeptCancel) (receipts *atomic.Int64) {
 	receipts = new(atomic.Int64)
-	bus := queue.ClientOf(w.Node.Journal()).Bus
+	bus := queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus
 	_, err := bus.Subscribe("tandem.*.events."+w.far.ID().Node.UUID.String(), "", func(_, reply string, _ []byte) {
 		if strings.Contains(reply, ".receipts.") {
 			receipts.Add(1)

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/lend"
@@ -180,7 +181,7 @@ func (r *reserver) mayHaveOtherManager() bool {
 	}
 	ctx, stop := context.WithTimeout(r.ctx, offerLasts)
 	defer stop()
-	_, err := runs.HasRun.Call(ctx, own.Service(node, runs.Service), identity.UUID{})
+	_, err := runs.HasRun.Call(ctx, own.Internal(door.Key{}).Service(node, runs.Service), identity.UUID{})
 	isSilent := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, cluster.ErrUnreachable) || errors.As(err, new(*cluster.LinkLost))
 	return err == nil || isSilent || errors.Is(err, cluster.ErrBusy)
 }
@@ -388,7 +389,7 @@ func (r *reserver) waitInQueue(ctx context.Context) error {
 	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
 	isInvited := false
 	// Wait in the name of the owner of the queued runs. As requires a fresh id each time.
-	ctx = r.consumer.node.As(ctx, r.key.Owner, identity.New())
+	ctx = r.consumer.node.Internal(door.Key{}).As(ctx, r.key.Owner, identity.New())
 	// Queues says that this caller waits at only one actor. The actor replies with Invited when a worker is free.
 	_, err := queueTask.Open(ctx, r.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
 		if isInvited = first.Invited; isInvited {
@@ -429,7 +430,7 @@ func (c *consumer) fetchCancels(ctx context.Context) {
 	defer stop()
 	// Without records, Confirm only makes the registrars deliver the cancels. A failure is tolerable, because they also
 	// do that unasked.
-	if c.node.Journal().Confirm(ctx) != nil {
+	if c.node.Internal(door.Key{}).Journal().Confirm(ctx) != nil {
 		return
 	}
 	c.mu.Lock()

@@ -24,7 +24,7 @@ func napper(begun *atomic.Int64) cluster.Endpoint {
 // offerNaps offers runs of alice to the actor of w. They allow no prefetch.
 func (w *world) offerNaps(all []int) *backlog {
 	w.keepHistory()
-	q := queue.ClientOf(w.far.Journal())
+	q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 	b := &backlog{Bus: q.Bus, waiting: map[string][]int{"alice": all}, forbidden: "alice"}
 	q.Bus = b
 	w.offerRuns("alice", len(all), "nap")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -146,7 +147,7 @@ func TestSeek_fillsALargeLimitWithShortRuns(t *testing.T) {
 			wasFull.CompareAndSwap(false, working.Add(1) == limit)
 			return 0, pause(ctx, refusalTimeout-time.Millisecond)
 		}).WithLimit(limit))
-		q := queue.ClientOf(w.far.Journal())
+		q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 		q.Bus = &backlog{Bus: q.Bus, waiting: map[string][]int{"alice": naps(limit, 0)}, forbidden: "alice"}
 		w.offerRuns("alice", limit, "nap")
 		time.Sleep(offerLasts)

@@ -84,7 +84,7 @@ func (m *Manager) holdsUpDrain(r *run) bool {
 	}
 	// The history record is too small for the output, or the journal has yet to deliver it, or the dispatcher has yet
 	// to confirm the end.
-	return !r.fitsRecord || !m.node.Journal().IsReported(r.id) || m.consumer.holds(r.id)
+	return !r.fitsRecord || !m.node.Internal(door.Key{}).Journal().IsReported(r.id) || m.consumer.holds(r.id)
 }
 
 // await returns when isDone, which is called with m.mu held, returns true, or when ctx is done.
@@ -198,12 +198,12 @@ func (m *Manager) Leave(ctx context.Context) {
 	m.mu.Unlock()
 	m.leaveResults()
 	// This timeout stands still while a large transfer makes progress, for at most MaxSlack.
-	flushing, stop := m.node.Journal().Internal(door.Key{}).Transfers().WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
+	flushing, stop := m.node.Internal(door.Key{}).Journal().Internal(door.Key{}).Transfers().WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()
 	m.await(flushing, m.consumer.isDone)
 	// Stop talking to the dispatcher, which has confirmed all ends or is out of time.
 	m.stopExchanges()
-	_ = m.node.Journal().AwaitReports(flushing) // The node must stop even without registrars.
+	_ = m.node.Internal(door.Key{}).Journal().AwaitReports(flushing) // The node must stop even without registrars.
 }
 
 // graces returns how long the Go handlers may take to end, except for those that are overdue already.

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -43,7 +44,7 @@ func (s *standIns) open(ctx context.Context, selected queue.Selection, reply str
 			return
 		}
 		// If the selection names no single run, any id will do.
-		request, end, err := s.node.BeginRequest(ctx, selected.Owner, cmp.Or(selected.Run, identity.New()))
+		request, end, err := s.node.Internal(door.Key{}).BeginRequest(ctx, selected.Owner, cmp.Or(selected.Run, identity.New()))
 		if err != nil {
 			return
 		}

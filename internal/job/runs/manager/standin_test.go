@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -16,7 +17,7 @@ import (
 func (w *world) askForStandIns(all ...queue.Selection) int {
 	var confirmed atomic.Int64
 	const reply = "test.reply"
-	unsubscribe, err := queue.ClientOf(w.Node.Journal()).Bus.Subscribe(reply, "", func(string, string, []byte) { confirmed.Add(1) })
+	unsubscribe, err := queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus.Subscribe(reply, "", func(string, string, []byte) { confirmed.Add(1) })
 	w.must(err)
 	defer unsubscribe()
 	for _, s := range all {
@@ -41,7 +42,7 @@ func TestStandIn_passesItsCancelToTheQueue(t *testing.T) {
 		d, id := w.emptyQueue(), identity.New()
 		w.askForStandIns(queue.Selection{Run: id, Owner: "alice"})
 		known := func() ([]identity.NodeID, []identity.ActorID) { return []identity.NodeID{w.far.ID().Node}, nil }
-		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Journal()).Bus, Known: known}).Serve()
+		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus, Known: known}).Serve()
 		w.must(err)
 		defer stop()
 		_, err = w.Node.CancelID(w.as("bob"), id.String(), errors.New("enough"))

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -66,7 +67,7 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 // startOnce reserves the idempotency key of a run, and starts the run unless another one already has that key. The node
 // reserves it in the caller's name, so that no crash of the client leaves a key without a run.
 func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Started, error) {
-	return runs.Starter{Node: m.node}.WithKey(m.node.As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
+	return runs.Starter{Node: m.node}.WithKey(m.node.Internal(door.Key{}).As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
 		run, err := m.start(ctx, s)
 		has, _ := m.hasRun(ctx, run.ID) // It never fails.
 		// The second result says whether the run may exist, as it can even after an error. If not, the key is released.
@@ -142,7 +143,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	m.describe(r, s, by)
 	runs.SetTrace(r.record, trace.SpanContextFromContext(ctx))
 	m.prepareAttempt(r, &s.Spec)
-	r.ctx, r.stop = context.WithCancelCause(m.node.As(detached(ctx), by, s.ID))
+	r.ctx, r.stop = context.WithCancelCause(m.node.Internal(door.Key{}).As(detached(ctx), by, s.ID))
 	m.all[s.ID] = r
 	m.argBytes += size
 	if t != nil && t.isPrefetched {
@@ -233,7 +234,7 @@ func (m *Manager) markRunning(r *run) (at time.Time, ok bool) {
 		r.Run.Since = r.Run.Begun
 	}
 	// Log the event, and send the run's new state to the registrars.
-	m.node.Journal().Add(new(r.Run.Event()))
+	m.node.Internal(door.Key{}).Journal().Add(new(r.Run.Event()))
 	m.reportBegin(r)
 	// Start the countdown that cancels the run if no reader attaches.
 	m.resetUnattended(r)

@@ -82,7 +82,7 @@ func (s *tailSaver) saveRound(ctx context.Context) error {
 	}
 	ctx, stop := lag.WithTimeout(ctx, tailTimeout)
 	defer stop()
-	if err := s.m.node.Journal().Internal(door.Key{}).SaveTails(ctx, queue.Marshal(report)); err != nil {
+	if err := s.m.node.Internal(door.Key{}).Journal().Internal(door.Key{}).SaveTails(ctx, queue.Marshal(report)); err != nil {
 		s.limit.Lower(err)
 		return err
 	}
@@ -153,7 +153,7 @@ func (s *tailSaver) findDue(now time.Time) (due []*savedTail) {
 func (s *tailSaver) isDue(t *savedTail, now time.Time) bool {
 	switch r := t.run; {
 	case r.state.isFinal(): // The tail is needed until the final record is stored.
-		return !s.m.consumer.holds(r.id) && s.m.node.Journal().IsReported(r.id)
+		return !s.m.consumer.holds(r.id) && s.m.node.Internal(door.Key{}).Journal().IsReported(r.id)
 	case r.output.newest(withText) == t.saved:
 		return now.Sub(t.due) >= tailRefresh
 	}

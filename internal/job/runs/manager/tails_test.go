@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -16,7 +17,7 @@ import (
 // watchTails returns a function that lets time pass, and returns the tails that the node has sent since its last call.
 func (w *world) watchTails() func(time.Duration) []runs.Tail {
 	sent := make(chan runs.Tail, 1000)
-	_, err := queue.ClientOf(w.Node.Journal()).Bus.Subscribe("tandem.*.events."+w.far.ID().Node.UUID.String(), "", func(_, _ string, data []byte) {
+	_, err := queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus.Subscribe("tandem.*.events."+w.far.ID().Node.UUID.String(), "", func(_, _ string, data []byte) {
 		var batch struct {
 			Tails []byte `cbor:"30,keyasint"`
 		}

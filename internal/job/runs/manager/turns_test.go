@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 )
@@ -20,7 +21,7 @@ const (
 func (w *world) offerLongBacklog(perAnswer, ms int) *backlog {
 	w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(wideLimit))
 	w.keepHistory()
-	q := queue.ClientOf(w.far.Journal())
+	q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 	all := naps(longBacklog, ms)
 	for i := range all {
 		all[i] += i % 10

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	jobs "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -38,7 +39,7 @@ func TestRoutes_showAnEarlierAttemptAndTheTrace(t *testing.T) {
 	o, users := newOffice(t, map[string][]keys.Scope{"alice": {keys.Call}, "olga": {keys.Observe}})
 	o.run("alice", identity.New(), identity.UUID{}, script{}) // After it, the registrar knows the actor.
 	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{7}, SpanID: trace.SpanID{7}, TraceFlags: trace.FlagsSampled})
-	ctx := o.node.As(trace.ContextWithSpanContext(t.Context(), span), "alice", identity.New())
+	ctx := o.node.Internal(door.Key{}).As(trace.ContextWithSpanContext(t.Context(), span), "alice", identity.New())
 	run, err := runs.Client{Node: o.node}.Starter().Queue(ctx, "player", jobs.Spec{
 		Endpoint: "play", Arg: []byte(`{"say":"page","times":1,"fail":"no size"}`), Unattended: runs.Forever, NoInput: true,
 		Options: runopt.Options{Retries: new(1), RetryDelay: time.Hour},
@@ -66,7 +67,7 @@ func TestPage_cancelsTheTreeOfARunThatHasEnded(t *testing.T) {
 	client := runs.Client{Node: n}
 	queue := func(parent identity.UUID) journal.Run {
 		spec := jobs.Spec{Endpoint: "run", Unattended: runs.Forever, Options: runopt.Options{Delay: time.Hour}, Parent: parent}
-		run, err := client.Starter().Queue(n.As(t.Context(), "alice", identity.New()), "ocr", spec)
+		run, err := client.Starter().Queue(n.Internal(door.Key{}).As(t.Context(), "alice", identity.New()), "ocr", spec)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	tandemjob "github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
@@ -133,7 +134,7 @@ func (o *office) run(by string, id, batch identity.UUID, s script) string {
 	}
 	arg, _ := json.Marshal(s) // A script can be encoded.
 	client := runs.Client{Node: o.node}
-	run, err := client.Starter().Start(o.node.As(ctx, by, id), p, tandemjob.Spec{Endpoint: "play", Arg: arg, Unattended: runs.Forever, Options: runopt.Options{Label: "of " + by}, Batch: batch, NoInput: true})
+	run, err := client.Starter().Start(o.node.Internal(door.Key{}).As(ctx, by, id), p, tandemjob.Spec{Endpoint: "play", Arg: arg, Unattended: runs.Forever, Options: runopt.Options{Label: "of " + by}, Batch: batch, NoInput: true})
 	if err == nil && !s.Wait {
 		_, err = client.Attacher().Await(ctx, run, testTimeout)
 		o.until("the record of the end", func() bool {

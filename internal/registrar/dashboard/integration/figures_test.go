@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -33,9 +34,9 @@ func TestLongRoutes_countAndSearchALargeBatch(t *testing.T) {
 		if i%10 == 0 {
 			run.State, run.Reason = journal.RunFailed, fmt.Sprintf("player@one: no frame %d in /in/clip-%d.mov", i, i)
 		}
-		o.node.Journal().Report(journal.RunRecord{Run: run})
+		o.node.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
 		if i%1000 == 999 || i == total-1 {
-			o.until("the reports", func() bool { return o.node.Journal().AwaitReports(t.Context()) == nil })
+			o.until("the reports", func() bool { return o.node.Internal(door.Key{}).Journal().AwaitReports(t.Context()) == nil })
 		}
 	}
 	alice.expect("dashboard/runs/"+identity.New().String(), "", http.StatusNotFound) // This waits until the registrar has no doubt.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
@@ -25,7 +26,7 @@ func (w ownWork) all() []string { return []string{w.ok, w.failed, w.open, w.inSh
 func (o *office) work(by string, shared identity.UUID) ownWork {
 	o.Helper()
 	batch, job := idEnding("bbbbbb01"), idEnding("cccccc01")
-	ctx, end, err := o.node.BeginRequest(o.Context(), by, job)
+	ctx, end, err := o.node.Internal(door.Key{}).BeginRequest(o.Context(), by, job)
 	if err != nil {
 		o.Fatal(err)
 	}

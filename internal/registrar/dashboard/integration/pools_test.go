@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
@@ -108,7 +109,7 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 			t.Fatal(err)
 		}
 		state.Actor = actor.ID()
-		defer n.Journal().AddPool(actor.ID().UUID, func() journal.Pool { return state })()
+		defer n.Internal(door.Key{}).Journal().AddPool(actor.ID().UUID, func() journal.Pool { return state })()
 	}
 	p := open(t, w.HTTPURL+"/pools?name=llm")
 	defer p.Keep()
@@ -123,7 +124,7 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.Journal().AddPool(actor.ID().UUID, func() journal.Pool {
+	defer n.Internal(door.Key{}).Journal().AddPool(actor.ID().UUID, func() journal.Pool {
 		return journal.Pool{Actor: actor.ID(), Workers: 1, Down: true, Reason: "cannot store files"}
 	})()
 	p.Shows("#pool-list", "cannot store files")

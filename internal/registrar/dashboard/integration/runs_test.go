@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -52,9 +53,9 @@ func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
 		add(journal.RunOK, "trailers", fmt.Sprintf("-i clip-%d.mov", i), "")
 	}
 	add(journal.RunQueued, "trailers", "-i next.mov", "")
-	n.Journal().KeepRuns(runs)
+	n.Internal(door.Key{}).Journal().KeepRuns(runs)
 	for _, run := range runs {
-		n.Journal().Report(journal.RunRecord{Run: run})
+		n.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
 	}
 
 	p := open(t, w.HTTPURL)

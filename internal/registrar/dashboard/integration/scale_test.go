@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -26,7 +27,7 @@ func TestLongPage_largeCluster(t *testing.T) {
 	for i := range nodes {
 		n := w.node(fmt.Sprintf("gpu-%d", i), "model", "render")
 		actor := identity.ActorID{Name: "model", UUID: identity.New(), Node: n.ID().Node}
-		t.Cleanup(n.Journal().AddPool(actor.UUID, func() journal.Pool { return journal.Pool{Actor: actor, Workers: 8, Idle: 8} }))
+		t.Cleanup(n.Internal(door.Key{}).Journal().AddPool(actor.UUID, func() journal.Pool { return journal.Pool{Actor: actor, Workers: 8, Idle: 8} }))
 		if i*runsOfEach%batchSize == 0 {
 			batch = identity.New()
 		}
@@ -41,10 +42,10 @@ func TestLongPage_largeCluster(t *testing.T) {
 				run.Reason = fmt.Sprintf("page %d is empty", k)
 				failed = run.ID
 			}
-			n.Journal().Report(journal.RunRecord{Run: run})
+			n.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
 		}
 		if i%10 == 9 { // No cluster ends so many runs at once.
-			testkit.Eventually(t, "stored runs", func() bool { return n.Journal().IsReported(failed) })
+			testkit.Eventually(t, "stored runs", func() bool { return n.Internal(door.Key{}).Journal().IsReported(failed) })
 		}
 	}
 	p := open(t, w.HTTPURL+"/batches")

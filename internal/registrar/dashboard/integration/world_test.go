@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -208,7 +209,7 @@ func (w *world) process(name string, actors ...string) (kill func()) {
 
 // begin has n do j in the name of who, until the test ends. It returns what stops it.
 func (w *world) begin(n *cluster.Node, who string, j job) (stop func(reason string)) {
-	ctx, cancel := context.WithCancelCause(n.As(w.Context(), who, identity.New()))
+	ctx, cancel := context.WithCancelCause(n.Internal(door.Key{}).As(w.Context(), who, identity.New()))
 	w.jobs.Go(func() { _ = do(ctx, n, j) }) // How it ends is what the page shows.
 	return func(reason string) { cancel(errors.New(reason)) }
 }
@@ -216,7 +217,7 @@ func (w *world) begin(n *cluster.Node, who string, j job) (stop func(reason stri
 // cancel cancels an actor in the name of who.
 func (w *world) cancel(n *cluster.Node, who, actor, reason string) {
 	w.Helper()
-	ctx, stop := context.WithTimeout(n.As(context.Background(), who, identity.New()), testTimeout)
+	ctx, stop := context.WithTimeout(n.Internal(door.Key{}).As(context.Background(), who, identity.New()), testTimeout)
 	defer stop()
 	p, err := n.WaitFor(ctx, actor)
 	if err == nil {
