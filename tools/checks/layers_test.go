@@ -55,7 +55,7 @@ var uses = map[string][]string{
 	"server":             libraryAnd("internal/node", "internal/enroll", "internal/registrar", "internal/job"),
 	"cmd":                {"internal/process", "internal/command"},
 
-	"examples":         slices.DeleteFunc(libraryAnd("builtin", "service", "server", "client"), isInternal),
+	"examples":         slices.DeleteFunc(libraryAnd("builtin", "service", "server", "client"), isHiddenFromUsers),
 	"e2e":              libraryAnd("builtin", "internal/command", "internal/node", "service", "server", "client"),
 	"internal/testkit": nil,
 
@@ -66,8 +66,8 @@ var uses = map[string][]string{
 
 func libraryAnd(folders ...string) []string { return slices.Concat(library, folders) }
 
-// isInternal reports whether the programs of users, for which the examples stand, cannot import pkg.
-func isInternal(pkg string) bool { return slices.Contains(strings.Split(pkg, "/"), "internal") }
+// isHiddenFromUsers reports whether the programs of users, for which the examples stand, cannot import pkg.
+func isHiddenFromUsers(pkg string) bool { return slices.Contains(strings.Split(pkg, "/"), "internal") }
 
 func libraryBelow(folder string) []string {
 	return slices.Clone(library[:slices.Index(library, folder)])
@@ -87,7 +87,7 @@ func mayImport(pkg, dep string) bool {
 	if pkg == "transport/internal/bustest" && dep == "internal/testkit" { // Only tests import either.
 		return true
 	}
-	if folderOf(pkg) == "examples" && isInternal(dep) {
+	if folderOf(pkg) == "examples" && isHiddenFromUsers(dep) {
 		return false
 	}
 	return folderOf(dep) == folderOf(pkg) || slices.Contains(uses[folderOf(pkg)], folderOf(dep))
