@@ -2,42 +2,14 @@ package discovery
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/protocol/directory"
 )
-
-// Internal is the door for the other packages of Tandem. Programs cannot call it.
-func Internal(door.Key) packageDoor { return packageDoor{} }
-
-// A packageDoor has what internal packages need without a client or a registrar.
-type packageDoor struct{}
-
-// ReleaseOf probes a node, whose answer has its version. That is empty before 0.4.0.
-func (packageDoor) ReleaseOf(ctx context.Context, bus release.Bus, realm string, node identity.UUID) (string, error) {
-	s, err := newSubjects(realm)
-	if err != nil {
-		return "", err
-	}
-	data, err := bus.Request(ctx, s.Probe(node), (&message{Kind: kindProbe, Node: node}).Encode())
-	if err != nil {
-		return "", err
-	}
-	answer, err := decodeMessage(data)
-	if err != nil {
-		return "", err
-	}
-	if answer.Kind != kindAlive {
-		return "", fmt.Errorf("node %v answers a probe with kind %d", node, answer.Kind)
-	}
-	return answer.Update.Head.Release, nil
-}
 
 // Internal is the door for the other packages of Tandem. Programs cannot call it.
 func (c *Client) Internal(door.Key) clientDoor { return clientDoor{c} }

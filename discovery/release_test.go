@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -93,17 +91,4 @@ func TestDecode_limitsVersions(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestReleaseOfNode_refusesAnAnswerOfAnotherKind(t *testing.T) {
-	inBubble(t, func(w *world) {
-		n, other := w.node("a"), identity.New()
-		_, err := n.bus.Subscribe(n.subjects.Probe(other), "", func(_, reply string, probe []byte) { _ = n.bus.Publish(reply, "", probe) })
-		if err != nil {
-			w.Fatal(err)
-		}
-		if _, err := Internal(door.Key{}).ReleaseOf(w.Context(), w.attach(), "", other); err == nil || !strings.Contains(err.Error(), "kind") {
-			w.Errorf("got %v, want an error about the kind", err)
-		}
-	})
 }

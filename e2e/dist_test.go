@@ -221,6 +221,6 @@ func (n *newcomer) addEarlierPackage(commit string) {
 		install -t earlier/DEBIAN source/deploy/debian/*
 		cp source/deploy/systemd/*.service earlier/usr/lib/systemd/system
 		cp source/deploy/systemd/node.yaml source/deploy/systemd/registrar.env earlier/usr/share/tandem
-		sed -i 's/^Version: .*/Version: ` + release.Previous + `~earlier/' earlier/DEBIAN/control
+		sed -i 's/^Version: .*/Version: ` + release.Version + `~earlier/' earlier/DEBIAN/control
 		dpkg-deb -Znone --build earlier`)
 }

@@ -122,41 +122,6 @@ func TestLongUpdate_ofThreeServersRunsEachAcceptedRunOnce(t *testing.T) {
 	t.Logf("%d runs were accepted during the upgrade", len(ids))
 }
 
-// A cluster that is too old for a rolling upgrade is stopped as a whole. It keeps its runs, tokens and machines.
-func TestLongTooOld_serversAreUpgradedTogether(t *testing.T) {
-	oldTandem, newTandem := commandOf(refusedRelease(t)), commandOf(bin)
-	t.Parallel()
-	files := &queueCluster{T: t, dir: t.TempDir()}
-	all := newComputers(t, "a", "b", "c", "worker", "laptop")
-	servers := all[:3]
-	worker, laptop := all[3], all[4]
-	running, join := startServers(oldTandem, servers, laptop)
-	files.write("node.yaml", gatePool)
-	machine := oldTandem(worker, join, "--config", files.path("node.yaml"))
-	jobs := numbered("job", 10)
-	batch := laptop.queueAtGate(oldTandem, files, jobs)
-	files.awaitBegun(1)
-	machine.signal(syscall.SIGTERM)
-	machine.prints(1, `"node draining"`)
-	files.write("go", "")
-	machine.wait()
-	for _, p := range running {
-		p.stop(syscall.SIGTERM)
-	}
-
-	for i, s := range servers {
-		running[i] = newTandem(s, "server")
-	}
-	for _, p := range running {
-		p.prints(1, `^Tandem server `)
-	}
-	newTandem(worker, "join --config", files.path("node.yaml"))
-	laptop.awaitSuccess(newTandem, "wait "+batch)
-	files.wantOnce(jobs)
-	laptop.awaitSuccess(newTandem, "machines", "worker up own")
-	laptop.exits(0, `REMOVED`, "machines remove worker")
-}
-
 func TestLongUpdate_needsNoNewTokenOrLogin(t *testing.T) {
 	oldTandem := commandOf(earlierRelease(t))
 	t.Parallel()

@@ -96,7 +96,7 @@ func tripsWhere(trips []trip, holds func(trip) bool) []trip {
 }
 
 func TestLongValues_thatEarlierReleasesHaveStoredAreReadRightly(t *testing.T) {
-	for commit, commands := range map[string]func(*testing.T) string{"307a7d8f": refusedRelease, "56c698a7": earlierRelease} {
+	for commit, commands := range map[string]func(*testing.T) string{"56c698a7": earlierRelease} {
 		t.Run(commit, func(t *testing.T) {
 			rows := readValueRows(t)
 			old, today := prepareValuesAt(t, rows, commit, commands(t)), prepareValues(t, rows, "today", "..", bin)

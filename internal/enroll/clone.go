@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
@@ -178,7 +177,7 @@ func (m *Member) ReplaceCopiedKey(ctx context.Context, addrs []string, token str
 		}
 	}
 	if g.NodeKey == "" {
-		return release.TooOld("the server")
+		return errors.New("the server has granted no key")
 	}
 	return writeFile(m.dir, keys.Node, []byte(g.NodeKey))
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -27,7 +26,7 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[api.Queu
 	}
 	switch status, err := queue.ClientOf(n.Internal(door.Key{}).Journal()).Status(ctx); {
 	case errors.Is(err, queue.ErrNoQueue):
-		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint(release.Upgrade)
+		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint("start a server, which has a queue")
 	case err != nil:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "%v", err).WithRetry(2).WithHint("ask an operator to run tandem check")
 	default:

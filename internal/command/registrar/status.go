@@ -15,7 +15,6 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/command/cli/asking"
 	"github.com/tandem-actors/tandem/internal/link/finding"
@@ -154,10 +153,6 @@ func (s *registrarHealth) describe(status httpapi.Status, reach httpapi.Reach, q
 	s.Nodes = status.Nodes
 	s.Actors = status.Actors
 	s.CertificateExpires = status.CertificateExpires
-	if release.IsTooOld(status.Version) {
-		s.Reason = release.TooOld("registrar " + status.Name).Error()
-		return
-	}
 	problems := slices.Concat(reach.Problems, faults(status), finding.Texts(queued.faults()))
 	s.Reason = strings.Join(problems, "; ")
 	s.Healthy = s.Reason == ""

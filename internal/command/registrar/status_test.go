@@ -41,7 +41,7 @@ func TestCheck_showsWarningsAndFailsOnlyIfStrict(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprint(w, `{"name":"r","version":"`+release.Previous+`","voters_error":"set --voters","warnings":["set --voters"]}`)
+		fmt.Fprint(w, `{"name":"r","version":"`+release.Version+`","voters_error":"set --voters","warnings":["set --voters"]}`)
 	}))
 	t.Cleanup(server.Close)
 	for flags, want := range map[string]string{
@@ -60,15 +60,6 @@ func TestCheck_showsWarningsAndFailsOnlyIfStrict(t *testing.T) {
 		if (err != nil) != strings.Contains(flags, "--strict") || !strings.Contains(out.String(), want) {
 			t.Errorf("check %s: got %q, %v; want %q", flags, &out, err, want)
 		}
-	}
-}
-
-func TestCheck_failsForARegistrarWithoutAVersion(t *testing.T) {
-	t.Parallel()
-	var s registrarHealth
-	s.describe(httpapi.Status{Status: discovery.Status{Name: "r"}}, httpapi.Reach{}, queueState{})
-	if want := release.TooOld("registrar r").Error(); s.Healthy || s.Reason != want {
-		t.Errorf("got %+v, want %q", s, want)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -56,15 +55,14 @@ func ExplainGateway(err error) error {
 	case "ambiguous":
 		hint = HintDigits
 	case "no-operation":
-		hint = "give --gateway or $TANDEM_GATEWAY the URL of a gateway; if it is older than " + release.Previous + ", " + release.Upgrade
+		hint = "give --gateway or $TANDEM_GATEWAY the URL of a gateway; if it is one, use the same release of this command"
 	}
 	return cli.Errorf(GatewayCode(err), hint, "%w", err)
 }
 
 // unknownRequest returns the error for a gateway that lacks a route or a parameter, as its answer err shows.
 func unknownRequest(err error) error {
-	hint := "update the gateway; if it is older than " + release.Previous + ", " + release.Upgrade
-	return cli.Errorf(cli.Failed, hint, "this gateway is of an earlier release, which does not know a part of this request: %w", err)
+	return cli.Errorf(cli.Failed, "update the gateway, or use its release of this command", "this gateway does not know a part of this request: %w", err)
 }
 
 // explainRead gives the error of a request about runs an exit code and a hint. If the gateway or its cluster is

@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -60,7 +59,7 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 	case job.CodeNoQueue:
 		refusal, hint = Absent, hintNoManager
 	case job.CodeOldRegistrars:
-		refusal, hint = Denied, "nothing was queued; "+release.Upgrade
+		refusal, hint = Denied, "nothing was queued; start a server"
 	case job.CodeNoDispatcher:
 		refusal = Busy
 		exit = cli.Unreachable

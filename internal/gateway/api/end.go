@@ -10,7 +10,6 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -34,7 +33,7 @@ var answers = map[job.Code]struct {
 	job.CodeEndpointNotFound: {http.StatusNotFound, 0, hintNames},
 	job.CodeUnreachable:      {http.StatusBadGateway, 1, "check that a registrar is running; or try again, if the node of the actor has just crashed"},
 	job.CodeNoQueue:          {http.StatusNotImplemented, 0, "update a node, or leave out lost_after or the headers that make the work a run"},
-	job.CodeOldRegistrars:    {http.StatusNotImplemented, 0, "queued runs need updated registrars; " + release.Upgrade},
+	job.CodeOldRegistrars:    {http.StatusNotImplemented, 0, "queued runs need a server with a queue; start one"},
 	job.CodeNoDispatcher:     {http.StatusServiceUnavailable, 2, "nothing has changed; try again in a moment, or ask an operator to run tandem check"},
 	job.CodeBusy:             {http.StatusTooManyRequests, 1, ""},
 	job.CodeStarting:         {http.StatusServiceUnavailable, 2, hintLater},

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -135,7 +134,7 @@ func kindOfStatus(status int) (_ runapi.Kind, hint string) {
 	case status == http.StatusRequestEntityTooLarge:
 		return runapi.TooLarge, "pass a path or a URL instead of the data"
 	case status == http.StatusNotImplemented:
-		return runapi.Misuse, release.Upgrade
+		return runapi.Misuse, "this needs a server with a queue; start one"
 	case status >= http.StatusInternalServerError:
 		return runapi.Unreachable, ""
 	}

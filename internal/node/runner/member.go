@@ -12,11 +12,8 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/address"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/statedir"
-	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/pool"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/tunneling"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/transport"
@@ -97,10 +94,6 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 	n, err := m.awaitServer(ctx, log, func() (*cluster.Node, error) { return cluster.Start(ctx, cfg) })
 	if err != nil {
 		return nil, m.explain(err)
-	}
-	if registrars := queue.ClientOf(n.Internal(door.Key{}).Journal()); compat.HasOldRegistrars(ctx, registrars.Bus, registrars.Realm, n.ID().Node.UUID) {
-		_ = n.Close() // It has no work, and the refusal matters more.
-		return nil, usererr.Errorf(usererr.Failed, "", "%w", release.TooOld("the registrar at "+address.Hide(cfg.Join)))
 	}
 	return n, nil
 }

@@ -191,9 +191,6 @@ func (n *Node) serve(ctx context.Context) error {
 	n.pools.Secrets = n.cfg.Secrets
 	n.hideWork()
 	defer n.serveJobs()()
-	if err := n.declareOwn(); err != nil {
-		return errors.Join(err, n.cluster.Close())
-	}
 	runs, err := n.newManager()
 	if err != nil {
 		return errors.Join(err, n.cluster.Close())

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/job/compat"
-	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 )
 
@@ -24,15 +22,6 @@ func (m *Member) programConfig(own cluster.Config) cluster.Config {
 	cfg.StateDir = own.StateDir
 	cfg.Direct = own.Direct
 	return cfg
-}
-
-// declareOwn lets later releases drain n when it is too old for them, unless n belongs to the program of a user.
-func (n *Node) declareOwn() error {
-	if n.cfg.Program != nil {
-		return nil
-	}
-	registrars := queue.ClientOf(n.cluster.Internal(door.Key{}).Journal())
-	return compat.DeclareOwn(registrars.Bus, registrars.Realm, n.cluster.ID().Node.UUID)
 }
 
 // askRegistrar returns nil if a registrar answers. A program spawns its actors by itself, and tries that only once.

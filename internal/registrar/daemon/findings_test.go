@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/discovery"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/link/finding/findingtest"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -27,7 +26,7 @@ func TestFindings_areThoseOfTheirTexts(t *testing.T) {
 	if len(f.all) != 6 {
 		t.Errorf("got %+v, want six closed ports", f.all)
 	}
-	for _, one := range append(f.all, refusalOfNode(identity.NodeID{Name: "n"}), finding.In(refusalOf(m))) {
+	for _, one := range f.all {
 		findingtest.Check(t, one.Errorf("%s", one.Text))
 	}
 }

@@ -154,7 +154,7 @@ func (m *fitnessMonitor) observe() fitness.Observation {
 
 // linked returns the other live registrars in s, without those whose built-in NATS is not linked to this one's.
 func (r *registrar) linked(s discovery.Status) (ids []identity.UUID) {
-	for _, other := range groupOf(withoutOld(s)).Others {
+	for _, other := range groupOf(s).Others {
 		ids = append(ids, other.ID)
 	}
 	for member, server := range otherBrokers(s) {

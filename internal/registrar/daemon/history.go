@@ -103,12 +103,11 @@ func (r *registrar) actors(is func(identity.ActorID) bool) []identity.ActorID {
 	return r.discovery.Internal(door.Key{}).MatchNonEntities(is)
 }
 
-// group describes the registrars among which the history needs a majority. Those of a release that is too old do not
-// count. Until a plain registrar first meets another, gossip says nothing about the size of the cluster, so the size is
-// estimated from the configuration.
+// group describes the registrars among which the history needs a majority. Until a plain registrar first meets
+// another, gossip says nothing about the size of the cluster, so the size is estimated from the configuration.
 func (r *registrar) group() history.Group {
 	isReady := r.isReady() == nil // First, so that the members are at least those that made it ready.
-	g, list := groupOf(withoutOld(r.discovery.Status())), r.servers()
+	g, list := groupOf(r.discovery.Status()), r.servers()
 	// Gossip may know more registrars than the list has, such as a server that is just joining.
 	g.Size = max(g.Size, list.Size)
 	g.Voters, g.List = list.Voters(), list
@@ -170,6 +169,18 @@ func groupOf(s discovery.Status) history.Group {
 		g.Size = max(s.Known-replaced, len(addrs))
 	}
 	return g
+}
+
+// versionsOf returns the version of each other registrar, by its name and address. It includes those that have vanished, because
+// they may come back. The version is empty while it is unknown.
+func versionsOf(s discovery.Status) map[string]string {
+	versions := make(map[string]string)
+	for _, m := range slices.Concat(s.Missing, s.Members) {
+		if m.ID != s.ID && !isReplaced(s, m) {
+			versions[m.Name+" at "+m.Addr] = m.Version
+		}
+	}
+	return versions
 }
 
 // isReplaced reports whether the other registrar m is dead, although gossip has not noticed that. Its address then

@@ -94,7 +94,7 @@ func (f *findings) add(err error) {
 // suspect.
 func (r *registrar) probe(ctx context.Context) []finding.Finding {
 	s := r.discovery.Status()
-	f := findings{all: r.refusals(s)}
+	var f findings
 	for _, m := range slices.Concat(s.Members, s.Missing) {
 		if m.ID == s.ID {
 			continue

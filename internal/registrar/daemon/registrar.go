@@ -80,9 +80,7 @@ func Registrar(ctx context.Context, cfg Config) (err error) {
 	}
 	background, stopBackground := context.WithCancel(ctx)
 	defer stopBackground()
-	// Give unused memory back to the system, and drain the nodes whose release is too old.
 	r.wg.Go(func() { returnMemory(background) })
-	r.wg.Go(func() { r.refuseOldProcesses(background) })
 	r.wg.Go(func() { r.followServers(background) })
 	r.wg.Go(func() { r.logTokens(background) })
 	// Handover servers carry the history from a lone registrar to its successor. Their copies are outdated from now on,
@@ -143,7 +141,6 @@ type registrar struct {
 	outcomes     *outcomes.Meter
 	machines     *machines.Tracker // nil without Config.Server
 	clocks       *clocks.Monitor
-	oldNodes     oldNodes
 	nodeCount    atomic.Int64 // size of the registry, as of the last round of fitness
 	hasMet       atomic.Bool  // whether another registrar has been alive since the start
 	stopService  func()       // stops the NATS API on data
@@ -342,7 +339,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 	return nil
 }
 
-// startDiscovery joins the other registrars. It fails if their release is too old.
+// startDiscovery joins the other registrars.
 func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 	// Try the port first, because the gossip library gives a less helpful error if it is taken.
 	if err = address.CheckFree(r.cfg.Gossip, "tcp", "udp"); err != nil {
@@ -368,10 +365,7 @@ func (r *registrar) startDiscovery(ctx context.Context) (err error) {
 		// ended, and whether its servers are cut off from each other (Split).
 		Oracle: &limitedOracle{next: r.bus, nodes: &r.nodeCount}, Disconnects: r.bus.Disconnects, Split: r.mesh.splitReason,
 	})
-	if err != nil {
-		return err
-	}
-	return r.refuseOldCluster(ctx)
+	return err
 }
 
 // startMesh links the built-in NATS to those of the other registrars. A server whose routes change

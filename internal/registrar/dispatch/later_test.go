@@ -92,7 +92,7 @@ func TestLater_Q36RunIsRefusedUntilAllServersKnowIt(t *testing.T) {
 		w.expect(queue.Invalid, start(needsRelease("next")))
 		versions := map[string]string{"new": laterRelease}
 		w.cfg.Versions = func() map[string]string { return versions }
-		for _, version := range []string{release.Previous, ""} {
+		for _, version := range []string{"0.1.0", ""} {
 			versions["behind"] = version
 			run := start(needsRelease(release.Version))
 			if why := w.expect(queue.Invalid, run).Why; !strings.Contains(why, "behind is "+release.Describe(version)) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -20,10 +19,6 @@ import (
 // is announced first, and the reader answers when it has room for it. A reader leaves by closing its side of the
 // stream, so that the reload of a page is not recorded as a cancel.
 func (m *Manager) attach(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (none cluster.None, err error) {
-	// Only readers before release 0.4 lack Paced. They would never accept the announcement of a large message.
-	if !a.Paced {
-		return none, release.TooOld("the command or gateway " + caller(ctx).Node.Name)
-	}
 	r, err := findOutput(ctx, m, a)
 	if err != nil {
 		return none, err

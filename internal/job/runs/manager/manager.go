@@ -15,7 +15,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/compat"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -37,7 +36,6 @@ const keepEnded = time.Hour
 type Manager struct {
 	node          *cluster.Node
 	dispatcher    *queue.Client
-	callers       compat.Callers
 	limits        Limits
 	log           *slog.Logger
 	stopped       context.Context // Done after CancelAll.
@@ -121,8 +119,6 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.taking, m.endTaking = context.WithCancel(m.stopped)
 	m.actors.node = n
 	m.dispatcher = queue.ClientOf(n.Internal(door.Key{}).Journal())
-	// callers checks that the nodes and commands which call m are of a compatible release.
-	m.callers.Bus, m.callers.Realm = m.dispatcher.Bus, m.dispatcher.Realm
 	// applied records when each cancel that the registrars kept for this node last arrived.
 	m.applied = make(map[identity.UUID]time.Time)
 	// attempts finds each attempt of a run with retries by the id of its log.

@@ -24,10 +24,6 @@ import (
 // goes, so a run of a batch that they have not confirmed is returned in the state unknown.
 func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
 	s.Spec.Receive(work.ReceivedFormat(ctx))
-	// Refuse commands and gateways of a release that is too old.
-	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
-		return journal.Run{}, err
-	}
 	if err := grant.CheckCaller(ctx, m.node); err != nil {
 		return journal.Run{}, err
 	}

@@ -17,10 +17,6 @@ import (
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
 func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.Run, err error) {
 	s.Spec.Receive(work.ReceivedFormat(ctx))
-	// Refuse commands and gateways of a release that is too old.
-	if err := m.callers.Check(ctx, caller(ctx).Node); err != nil {
-		return run, err
-	}
 	if err := runs.CheckSpec(&s.Spec); err != nil {
 		return run, err
 	}
