@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/clustertest"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -164,7 +163,7 @@ func TestFailedCalls_areRecordedOnceAndCounted(t *testing.T) {
 					t.Errorf("%s returns %v, and the history has %+v, want %q with %q", name, err, got, test.state, test.reason)
 				}
 				counted := calls.Row{Caller: caller}
-				if rows := must.Get(journal.Internal(door.Key{}).AskCallers(t.Context(), collector, at.ID().UUID, name)).Rows; len(rows) > 0 {
+				if rows := must.Get(collector.AskCallers(t.Context(), at.ID().UUID, name)).Rows; len(rows) > 0 {
 					counted = rows[0]
 				}
 				if counted.Caller != caller || counted.Calls != test.calls || counted.Failed != test.failed {

@@ -2,20 +2,25 @@ package journal
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
 // maxActors is for how many names other than pools a node reports work.
 const maxActors = 2 * maxBatch
 
-// A workSource counts the work of all actors of a node. Its names are those of countedName.
-type workSource interface {
+// A WorkSource counts the work of all actors of a node. Its names are those of countedName.
+type WorkSource interface {
 	// Ends returns the ended jobs. isPartial says that some names are missing.
 	Ends() (byName map[string]work.Pool, isPartial bool)
 	// CountPool keeps the counts of a name until stop is called.
@@ -29,7 +34,7 @@ func countedName(actor string) string { return cmp.Or(actorname.HostedQueue(acto
 
 // describeActors returns the work outside of pools. ends are the ended jobs of the other names.
 func (n *Node) describeActors(jobsOf string, ends map[string]work.Pool, pools map[string]bool) *work.Actors {
-	all := n.work.Load(jobsOf, func(name string) bool { return pools[name] })
+	all := n.Work.Load(jobsOf, func(name string) bool { return pools[name] })
 	for name, counted := range ends {
 		if all[name] == nil {
 			all[name] = &work.Actor{Name: name}
@@ -83,4 +88,18 @@ func checkActors(actors *work.Actors) error {
 		}
 	}
 	return nil
+}
+
+// AskCallers asks a node who has called an actor.
+func (c *Collector) AskCallers(ctx context.Context, node identity.UUID, actor string) (*calls.Counts, error) {
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{CallersOf: actor})))
+	if err != nil {
+		return nil, fmt.Errorf("ask node %v who calls %q: %w", node, actor, err)
+	}
+	for i := 0; b.Callers != nil && i < len(b.Callers.Rows); i++ {
+		r := &b.Callers.Rows[i]
+		r.Caller, r.Endpoint = clip(r.Caller), clip(r.Endpoint)
+		r.Failed = min(r.Failed, r.Calls)
+	}
+	return b.Callers, nil
 }

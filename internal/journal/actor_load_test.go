@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
-// countedJobs is a workSource with so many ended jobs for each name.
+// countedJobs is a WorkSource with so many ended jobs for each name.
 type countedJobs map[string]int64
 
 func (c countedJobs) Ends() (map[string]work.Pool, bool) {
@@ -34,7 +34,7 @@ func (countedJobs) Load(jobsOf string, _ func(string) bool) map[string]*work.Act
 func TestAnswerPools_reportsEachJobOnceToRegistrarsOfAnyRelease(t *testing.T) {
 	t.Parallel()
 	n, counts := NewNode(identity.NodeID{Name: "n", UUID: identity.New()}), countedJobs{"entity:keys": 5, "go": 1}
-	n.work = counts
+	n.Work = counts
 	for range 2 { // As during a reload.
 		actor := identity.ActorID{Name: "kind:keys", UUID: identity.New()}
 		n.AddPoolWork(actor.UUID, func() Pool { return Pool{Actor: actor} }, func(bool) work.Pool { return work.Pool{} })
@@ -55,7 +55,7 @@ func TestAnswerPools_reportsEachJobOnceToRegistrarsOfAnyRelease(t *testing.T) {
 func TestAnswerPools_saysWhenNamesAreLeftOutAndKeepsTheOneAskedFor(t *testing.T) {
 	t.Parallel()
 	n, counts := NewNode(identity.NodeID{Name: "n", UUID: identity.New()}), countedJobs{"zebra": 1}
-	n.work = counts
+	n.Work = counts
 	for i := range 2 * maxActors {
 		counts[strconv.Itoa(i)] = 1
 	}

@@ -9,8 +9,6 @@ import (
 )
 
 // An Attempt is a try of a [Run] that has failed or snoozed, after which the run has waited again.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Attempt struct {
 	Number  int             `json:"attempt" cbor:"1,keyasint" doc:"Its number, from 1."`
 	Node    identity.NodeID `json:"node" cbor:"2,keyasint" doc:"The node that had it."`
@@ -25,8 +23,6 @@ type Attempt struct {
 }
 
 // Progress is what a job has last said about its work.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Progress struct {
 	Done  int64  `json:"done" cbor:"1,keyasint,omitempty"`
 	Total int64  `json:"total,omitempty" cbor:"2,keyasint,omitempty" doc:"Missing if the job does not know it."`

@@ -38,8 +38,6 @@ type callReport struct {
 }
 
 // A CallKeeper is a [History] that keeps failed calls.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type CallKeeper interface {
 	// AddCall gets the record of a failed call, possibly twice. source is the same for the calls of one owner and
 	// function. The record may have what its pool keeps out of the history; see [Collector.PublicActors].
@@ -53,12 +51,15 @@ func sourceOf(r *Run) string {
 	return spread.OwnerOf(r.By) + "\n" + actorname.WithoutKey(r.Actor.Name) + "\n" + r.Endpoint
 }
 
-// reportCall shortens the record of a failed call, and queues it for deliverCalls.
-func (n *Node) reportCall(r *RunRecord) {
-	r.trim()
+// ReportCall gives the registrars the record of a failed call, and takes it over. It does not wait.
+func (n *Node) ReportCall(r *RunRecord) {
+	r.Trim()
 	r.Fit(oversize.Page / 2)
 	n.calls.Add(sourceOf(&r.Run), r, r.Size())
 }
+
+// DropCall has the registrars count a failed call that gets no record. It does not wait.
+func (n *Node) DropCall() { n.calls.Drop() }
 
 // deliverCalls sends the failed calls until ctx is done. Then it sends the rest without waiting for answers.
 func (n *Node) deliverCalls(ctx context.Context) {
@@ -135,7 +136,7 @@ func (r *callReport) check() error {
 		}
 		record.Run.Call = true
 		record.Run.Node = record.Run.Actor.Node // check has shortened its name.
-		record.trim()
+		record.Trim()
 	}
 	return nil
 }
@@ -158,14 +159,20 @@ func (c *Collector) receiveCalls(r *callReport, reply string) {
 
 // PublicActors asks a node which of its actors let the history keep the arguments, errors and output of their jobs. Nodes of
 // earlier releases name none.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) PublicActors(ctx context.Context, node identity.UUID, actors []identity.ActorID) ([]identity.UUID, error) {
 	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Public: actors})))
 	if err != nil {
 		return nil, fmt.Errorf("ask node %v what its pools keep: %w", node, err)
 	}
 	return b.Public, nil
+}
+
+// AddPrivate gives the node a function that reports whether an actor of it keeps its jobs out of the history. Earlier
+// functions still count. Calls for one node must not overlap.
+func (n *Node) AddPrivate(isPrivate func(identity.ActorID) bool) {
+	earlier := n.isPrivate.Load()
+	either := func(a identity.ActorID) bool { return isPrivate(a) || earlier != nil && (*earlier)(a) }
+	n.isPrivate.Store(&either)
 }
 
 // publicAmong answers [Collector.PublicActors].

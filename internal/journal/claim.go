@@ -19,8 +19,6 @@ import (
 //
 // The registrar that serves the queue decides claims. [Node.ClaimKey] asks all registrars, and each one passes that
 // decision on, as a majority of one. Only those of release 0.4 vote by themselves, so that the node must count.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Claim struct {
 	Key     Hash          `cbor:"1,keyasint"` // Of the key and its owner.
 	Request Hash          `cbor:"2,keyasint"` // Of the request, to notice that the key is used for another one.
@@ -36,8 +34,6 @@ type Claim struct {
 }
 
 // A Vote is the answer of a registrar to a [Claim].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Vote struct {
 	Attempt   identity.UUID `cbor:"1,keyasint"`
 	Registrar identity.UUID `cbor:"2,keyasint"`
@@ -51,8 +47,6 @@ type Vote struct {
 }
 
 // Errors of [Node.ClaimKey] and [Node.FindRecord].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 var (
 	ErrNoMajority = errors.New("no majority of the registrars answers")
 	ErrKeyRefused = errors.New("no majority of the registrars can store the key")
@@ -103,8 +97,6 @@ func (t *tally) add(v Vote) (won, lost bool) {
 //
 // After an error the key is not claimed. The error matches [ErrNoMajority], [ErrKeyRefused] or
 // [ErrNoHistory], unless ctx is done.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (n *Node) ClaimKey(ctx context.Context, c Claim) (holder Claim, err error) {
 	ctx, stop := lag.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
 	defer stop()

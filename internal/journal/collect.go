@@ -195,7 +195,6 @@ func (c *Collector) receive(subject, reply string, data []byte) {
 		return // Only a faulty node sends an invalid batch.
 	}
 	if b.Report != nil {
-		b.CancelSpans.putInto(b.Report.Cancels)
 		c.receiveReport(b.Node, b.Report, reply)
 		return
 	}
@@ -312,8 +311,6 @@ func ask(ctx context.Context, bus Bus, subjects subjects, node identity.UUID, qu
 }
 
 // A Load is what runs on a node at one moment.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Load struct {
 	Contexts []Event // The oldest contexts, each described by the event of its start.
 	Total    int     // How many contexts there are.
@@ -322,8 +319,6 @@ type Load struct {
 }
 
 // Running asks a node what runs on it now.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) Running(ctx context.Context, node identity.UUID) (Load, error) {
 	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Running: true})))
 	if err != nil {

@@ -1,6 +1,5 @@
 // Package journal records what happened in a cluster, and later explains who stopped some work, when, why,
-// and what else the cancel reached. Most programs need only package cluster, whose nodes keep a journal by
-// themselves. This package is for programs that collect or display events.
+// and what else the cancel reached. Each node of package cluster keeps one.
 //
 // Every node keeps its events in a [Ring] and publishes them in small batches. Each
 // registrar collects the events of all nodes in a ring of its own ([Collector]), and asks nodes for batches
@@ -10,11 +9,6 @@
 // Frequent events, such as a context that starts or ends successfully, are called routine. Each ring stores
 // them separately, so that they cannot evict a cancel or a lost link. A node with very many routine events
 // publishes only some of them.
-//
-// # Deprecated names
-//
-// The deprecated names are the protocol between Tandem's own nodes and registrars. They keep working in later releases,
-// but other programs should list and read runs through the HTTP API. The rest of this comment is about that protocol.
 //
 // Registrars search the nodes on behalf of one node: for the work that has a given id or owner
 // ([Locator]). A [RunIndex] finds runs in the same way, for programs that keep no history.

@@ -142,8 +142,6 @@ func (e *Event) isOwnProcess() bool { return e.Kind == ProcessStep && e.Context 
 const OutcomeOK = "ok"
 
 // Milliseconds returns d in the unit that events use.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func Milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // maxText is how many bytes of a reason or other text are kept. It bounds the memory of a ring.

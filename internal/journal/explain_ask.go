@@ -40,8 +40,6 @@ func failureOf(err error) explainAnswer {
 // ServeExplanations answers the questions of [Node.Explain] with explain until stop is called. An error of explain that
 // matches [fault.ErrMisuse] says that the id is ambiguous, and any other that it is unknown. One that matches
 // [fault.ErrUnreachable] adds that the id may exist nevertheless.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, error)) (stop func(), err error) {
 	return hedge.Serve(c.cfg.Bus, c.subjects.explain(), maxExplains, func(data []byte) []byte {
 		var id string
@@ -60,8 +58,6 @@ type ownerQuestion struct {
 
 // ServeExplanationsFor answers the questions of [Node.ExplainFor] with explain until stop is called; see
 // [Collector.ServeExplanations] for its errors.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) ServeExplanationsFor(explain func(id, owner string) (*Explanation, error)) (stop func(), err error) {
 	return hedge.Serve(c.cfg.Bus, c.subjects.explainFor(), maxExplains, func(data []byte) []byte {
 		var q ownerQuestion
@@ -150,3 +146,8 @@ func (e *answerError) Error() string { return e.text }
 
 // Unwrap returns the standard error.
 func (e *answerError) Unwrap() error { return e.kind }
+
+// ExplainRefusal is like [HistoryRefusal] for the request to explain an id.
+func ExplainRefusal(why string) []byte {
+	return must.Get(encoder.Marshal(explainAnswer{Failure: why, IsUncertain: true}))
+}

@@ -19,8 +19,6 @@ import (
 )
 
 // A History keeps runs and cancels for a [Collector], beyond the life of their nodes. Its methods must not block.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type History interface {
 	// AddEvent gets each event that is about a cancel, or about the end of a process.
 	AddEvent(e *Event)
@@ -33,8 +31,6 @@ type History interface {
 }
 
 // A Finder answers the questions of nodes about the history. Each answer takes two seconds at most.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Finder interface {
 	// Page returns the first runs that q selects, at most [MaxPage].
 	Page(q RunQuery) RunList
@@ -80,7 +76,7 @@ func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string)
 	case r.Receipt && givesReceipts && reply != "":
 		giver.GiveReceipt(node, r, func(receipt Receipt) {
 			// A receipt needs all cancels. If they do not fit, the node repeats its report until DeliverCancels has sent them.
-			data := must.Get(encoder.Marshal(wireReceipt{receipt, spansOf(receipt.Cancels)}))
+			data := must.Get(encoder.Marshal(receipt))
 			if len(data) <= oversize.Room(reply, c.cfg.Bus.MaxPayload()) {
 				_ = c.cfg.Bus.Publish(reply, "", data)
 			}
@@ -104,8 +100,6 @@ func (c *Collector) receiveTails(b *batch, reply string) {
 }
 
 // NodeRuns is what a node says about its runs.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type NodeRuns struct {
 	RunList
 	Keeps    bool   // The node can keep runs.
@@ -117,8 +111,6 @@ type NodeRuns struct {
 }
 
 // RunsOf asks a node for the first runs that q selects. With ids, the answer may leave out all others.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, ids []identity.UUID) (NodeRuns, error) {
 	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Runs: &q, IDs: ids, Queued: true})))
 	switch {
@@ -131,8 +123,6 @@ func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, 
 }
 
 // IsRunning asks a node whether the context with that id runs there.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) IsRunning(ctx context.Context, node, id identity.UUID) (bool, error) {
 	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Running: true, ID: id.String()})))
 	if err != nil {
@@ -155,8 +145,6 @@ type historyAnswer struct {
 const maxLookups = 512
 
 // ServeHistory answers the nodes' questions from f until stop is called. It takes the place of [RunIndex.Serve].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 	bus := c.cfg.Bus
 	fit := func(answer any, page *RunList) []byte {
@@ -324,3 +312,12 @@ func (n *Node) FindKey(ctx context.Context, key Hash) (*Claim, error) {
 	}
 	return a.Holder, nil
 }
+
+// HistoryRefusal returns the encoded refusal of a [work.HistoryQuestion]. It gives why as a doubt, so that the sender does
+// not take it for "not found".
+func HistoryRefusal(why string) []byte {
+	return must.Get(encoder.Marshal(historyAnswer{Runs: RunList{Doubt: why, IsRefused: true}}))
+}
+
+// HistorySubject returns where nodes send a [work.HistoryQuestion].
+func HistorySubject(realm string) string { return newSubjects(realm).history() }

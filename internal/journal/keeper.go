@@ -10,8 +10,6 @@ import (
 )
 
 // A RunKeeper holds the runs of a node. Its methods must not block.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type RunKeeper interface {
 	// Runs returns a copy of all runs.
 	Runs() []Run

@@ -9,13 +9,9 @@ import (
 
 // A Lineage has the ids of jobs and runs of which each has started the next. The zero value is empty. A long one keeps
 // only the first and the last [LineageEnd] ids. Its text is the hex digits of each id, followed by a space.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Lineage string
 
 // LineageEnd is how many ids a [Lineage] keeps at each end.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const LineageEnd = 16
 
 const lineageStep = 2*len(identity.UUID{}) + 1

@@ -42,8 +42,6 @@ func (t Target) IsRequest() bool { return t.Context == (identity.UUID{}) && !t.O
 
 // A Locator finds running work by its id or its owner, on behalf of the nodes of a realm. Each registrar has
 // one.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Locator struct {
 	Bus   Bus
 	Realm string
@@ -56,18 +54,11 @@ type Locator struct {
 	Doubt func() string
 	// Collector knows where work was seen, which spares most nodes the question for a whole id. It may be nil.
 	Collector *Collector
-
-	matchUUID func(identity.UUID) ([]identity.NodeID, []identity.ActorID) // It may be nil.
-}
-
-// SetMatchUUID gives l a function that it uses in place of Match for a whole id. It must be called before l is served.
-func (packageDoor) SetMatchUUID(l *Locator, match func(identity.UUID) ([]identity.NodeID, []identity.ActorID)) {
-	l.matchUUID = match
+	// MatchUUID is used in place of Match for a whole id. It may be nil.
+	MatchUUID func(identity.UUID) ([]identity.NodeID, []identity.ActorID)
 }
 
 // Located is the result of [Locate] or [LocateOwned].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Located struct {
 	// Targets is the work that was found. One id has several targets if they do the work of one request.
 	Targets []Target `cbor:"1,keyasint,omitempty"`
@@ -146,11 +137,11 @@ func (l *Locator) matchID(id string) (nodes []identity.NodeID, actors []identity
 	switch whole := wholeID(id); {
 	case whole == identity.UUID{}:
 		return l.match(func(a identity.ActorID) bool { return matches(a.UUID, id) })
-	case l.matchUUID == nil:
+	case l.MatchUUID == nil:
 		return l.match(func(a identity.ActorID) bool { return a.UUID == whole })
 	default:
 		uncertainty = l.doubt()
-		nodes, actors = l.matchUUID(whole)
+		nodes, actors = l.MatchUUID(whole)
 		return nodes, actors, uncertainty
 	}
 }
@@ -283,8 +274,6 @@ func matches(full identity.UUID, id string) bool { return idtext.EndsWith(full, 
 
 // Locate asks the registrars of a realm for the work whose id is id or ends with id. If several things match,
 // the error is an [*AmbiguousError]. If nothing matches, there are no targets and the error is nil.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func Locate(ctx context.Context, bus Bus, realm, id string) (found Located, err error) {
 	answer, err := hedge.Ask(ctx, bus, newSubjects(realm).locate(), []byte(id), slowSearch)
 	if err != nil {
@@ -355,8 +344,6 @@ func wholeID(id string) (whole identity.UUID) {
 
 // NodesOf returns the nodes on which running work with that whole id was seen, and those that started it. It returns
 // none if the collector has no event about that work.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) NodesOf(id string) []identity.UUID { return c.hints.Nodes(wholeID(id)) }
 
 // noteHints records where the context of e runs, under its own id and under that of its opener.

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -57,9 +56,9 @@ func TestLocate_visitsAllActorsOnlyForAShortID(t *testing.T) {
 			visits.Add(1)
 			return nil, []identity.ActorID{bob}
 		}}
-		journal.Internal(door.Key{}).SetMatchUUID(l, func(identity.UUID) ([]identity.NodeID, []identity.ActorID) {
+		l.MatchUUID = func(identity.UUID) ([]identity.NodeID, []identity.ActorID) {
 			return nil, []identity.ActorID{bob}
-		})
+		}
 		stop, err := l.Serve()
 		if err != nil {
 			t.Fatal(err)

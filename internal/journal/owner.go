@@ -13,15 +13,11 @@ import (
 
 // IsOwnedBy reports whether work that was started under name belongs to owner. A gateway starts work under
 // the name of a token, and puts the client's claim after a slash. So alice owns the work of alice/bob, too.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func IsOwnedBy(name, owner string) bool { return name == owner || strings.HasPrefix(name, owner+"/") }
 
 // LocateOwned asks the registrars of a realm for the work of owner: the contexts and requests whose opener
 // has a name for which [IsOwnedBy] is true. The work of registered actors and of services is left out.
 // Registrars of earlier releases do not answer.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func LocateOwned(ctx context.Context, bus Bus, realm, owner string) (found Located, err error) {
 	answer, err := hedge.Ask(ctx, bus, newSubjects(realm).owned(), []byte(owner), slowSearch)
 	if err != nil {

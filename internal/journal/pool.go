@@ -12,8 +12,6 @@ import (
 )
 
 // A Pool describes the worker processes of an actor.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Pool struct {
 	Actor    identity.ActorID `json:"actor" cbor:"1,keyasint"`
 	Workers  int              `json:"workers" cbor:"2,keyasint" doc:"How many workers the pool can have."`
@@ -47,10 +45,10 @@ func (n *Node) AddPool(actor identity.UUID, look func() Pool) (remove func()) {
 // AddPoolWork exists for Tandem's own pools. The result of describe is internal.
 func (n *Node) AddPoolWork(actor identity.UUID, look func() Pool, describe func(withJobs bool) work.Pool) (remove func()) {
 	source, stopCounting := poolSource{look: look, work: describe}, func() {}
-	if n.work != nil && describe != nil {
+	if n.Work != nil && describe != nil {
 		name := countedName(look().Actor.Name)
-		stopCounting = n.work.CountPool(name)
-		ends, _ := n.work.Ends()
+		stopCounting = n.Work.CountPool(name)
+		ends, _ := n.Work.Ends()
 		source.before = ends[name].Ends
 	}
 	n.mu.Lock()
@@ -96,8 +94,6 @@ func (n *Node) poolStates() (pools []Pool) {
 
 // AddExit records how a process that has just exited was stopped, with one event for each step. e names the
 // actor and, if the process worked for a context, that context.
-//
-// AddExit exists for Tandem's own nodes and pools. The type of exit is internal.
 func (n *Node) AddExit(e Event, exit process.Exit) {
 	e.Kind, e.Time = ProcessStep, time.Now()
 	first := min(exit.Rung, process.Asked)

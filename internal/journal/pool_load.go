@@ -21,9 +21,7 @@ const (
 	measureTime = 250 * time.Millisecond
 )
 
-// A PoolLoad is a pool with the work that waits and runs there. The type of Work is internal.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
+// A PoolLoad is a pool with the work that waits and runs there.
 type PoolLoad struct {
 	Pool
 	Work work.Pool
@@ -32,15 +30,14 @@ type PoolLoad struct {
 	IsOld bool
 }
 
-// Pools asks a node for its pools. Those with the name jobsOf also list and measure their running jobs.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
-func (c *Collector) Pools(ctx context.Context, node identity.UUID, jobsOf string) ([]PoolLoad, error) {
-	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Running: true, Pools: true, JobsOf: jobsOf})))
+// AskWork asks a node for its pools, and for the work of its other names. The pools with the name jobsOf also list and
+// measure their running jobs.
+func (c *Collector) AskWork(ctx context.Context, node identity.UUID, jobsOf string) ([]PoolLoad, *work.Actors, error) {
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Running: true, Pools: true, Actors: true, JobsOf: jobsOf})))
 	if err != nil {
-		return nil, fmt.Errorf("ask node %v for its pools: %w", node, err)
+		return nil, nil, fmt.Errorf("ask node %v for its work: %w", node, err)
 	}
-	return b.poolLoads(jobsOf), nil
+	return b.poolLoads(jobsOf), b.Actors, nil
 }
 
 // poolLoads returns the pools of b, which answers [Collector.Pools].
@@ -70,8 +67,8 @@ func (n *Node) answerPools(q *question, b *batch) {
 	room, end := maxBatch, time.Now().Add(measureTime)
 	var ends map[string]work.Pool
 	var isPartial bool
-	if n.work != nil {
-		ends, isPartial = n.work.Ends()
+	if n.Work != nil {
+		ends, isPartial = n.Work.Ends()
 	}
 	pools := make(map[string]bool)
 	for _, source := range n.oldestPools() {
@@ -92,7 +89,7 @@ func (n *Node) answerPools(q *question, b *batch) {
 		}
 		b.Pools, b.PoolWork = append(b.Pools, pool), append(b.PoolWork, w)
 	}
-	if q.Actors && n.work != nil {
+	if q.Actors && n.Work != nil {
 		b.Actors = n.describeActors(countedName(q.JobsOf), ends, pools)
 		b.Actors.IsPartial = b.Actors.IsPartial || isPartial
 	}

@@ -33,8 +33,6 @@ const (
 )
 
 // A Node is the journal of one node.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Node struct {
 	// Direct returns the nodes to which this one has a direct connection. It may be nil, and must be set
 	// before Serve is called.
@@ -49,6 +47,15 @@ type Node struct {
 	// IsService reports whether an id is that of a service of the node, or of anything else that lists of work leave
 	// out. It is set like Direct.
 	IsService func(identity.ActorID) bool
+	// Search searches the running contexts, and Waiting lists the jobs that wait for a worker. They are set like Direct.
+	Search  func(limit int, wants work.Filter) (oldest []Event, total int)
+	Waiting func() []work.Item
+	// Entity returns the node's live entity with an id, or zero. It is set like Direct.
+	Entity func(identity.UUID) identity.ActorID
+	// Callers says who has called an actor. It is set like Direct.
+	Callers func(actor string) *calls.Counts
+	// Work counts the work of the node's actors. It may be nil, and must be set before a pool is added.
+	Work WorkSource
 
 	id        identity.NodeID
 	bus       Bus
@@ -56,11 +63,9 @@ type Node struct {
 	subjects  subjects
 	ring      eventRing
 	running   func(limit int) (oldest []Event, total int)
-	search    contextSearch      // It may be nil.
-	waiting   func() []work.Item // Lists the jobs that wait for a worker. It may be nil.
-	published atomic.Uint64      // The number of the last published event. Only Publish sets it.
-	unflushed atomic.Int64       // Bytes that may not have reached the broker.
-	polled    chan struct{}      // Signals that a collector has polled for that number.
+	published atomic.Uint64 // The number of the last published event. Only Publish sets it.
+	unflushed atomic.Int64  // Bytes that may not have reached the broker.
+	polled    chan struct{} // Signals that a collector has polled for that number.
 
 	outbox   *outbox.Box            // The letters that no registrar has confirmed yet.
 	greeting atomic.Bool            // Registrars have not been told yet that the node keeps runs.
@@ -74,14 +79,10 @@ type Node struct {
 	transfers   lag.Meter
 	listing     listing
 
-	entity func(identity.UUID) identity.ActorID // See SetEntity. It may be nil.
-
 	hasMetHistory atomic.Bool // A registrar that keeps a history has answered a question.
 
 	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
 	isPrivate atomic.Pointer[func(identity.ActorID) bool] // Whether an actor keeps its jobs out of the history.
-	callers   func(actor string) *calls.Counts            // It may be nil.
-	work      workSource                                  // It may be nil.
 
 	mu    sync.Mutex // Guards what follows.
 	pools map[identity.UUID]poolSource
@@ -102,13 +103,25 @@ type eventRing interface {
 }
 
 // NewNode returns the empty journal of a node.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func NewNode(id identity.NodeID) *Node {
 	return &Node{
 		id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1),
 		outbox: outbox.New(maxOutbox), calls: fairbox.New[*RunRecord](maxCallBytes),
 	}
+}
+
+// NodeID returns the id of the node.
+func (n *Node) NodeID() identity.UUID { return n.id.UUID }
+
+// Queue returns the client with which the node reaches the queue of the registrars. The first call makes it with create.
+// The node must be served.
+func (n *Node) Queue(create func(bus Bus, realm string) any) any {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.queue == nil {
+		n.queue = create(n.bus, n.realm)
+	}
+	return n.queue
 }
 
 // Add records a copy of e. If e has no time, it happened now. Add does not wait, and allocates only
@@ -229,12 +242,11 @@ func (n *Node) answer(_, reply string, data []byte) {
 	b := &batch{After: q.After}
 	switch {
 	case q.Cancels != nil:
-		q.CancelSpans.putInto(q.Cancels)
 		b.TakesCancels = n.takeCancels(q.Cancels)
 	case q.Public != nil:
 		b.Public = n.publicAmong(q.Public)
-	case q.CallersOf != "" && n.callers != nil:
-		b.Callers = n.callers(q.CallersOf)
+	case q.CallersOf != "" && n.Callers != nil:
+		b.Callers = n.Callers(q.CallersOf)
 	case q.Running:
 		n.answerRunning(&q, b)
 	case q.Runs != nil || q.Output != identity.UUID{}:
@@ -274,8 +286,8 @@ func (n *Node) answerRunning(q *question, b *batch) {
 				b.IsOpener = len(callees) > 0 || slices.ContainsFunc(b.Events, func(e Event) bool { return e.Actor.UUID == id })
 			}
 		}
-		if n.entity != nil {
-			b.Entity = n.entity(wholeID(q.ID))
+		if n.Entity != nil {
+			b.Entity = n.Entity(wholeID(q.ID))
 		}
 		b.Events = b.Events[:min(len(b.Events), maxBatch)]
 	}

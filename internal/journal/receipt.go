@@ -16,8 +16,6 @@ import (
 
 // A KeptCancel is a cancel of runs whose node could not be reached. Registrars keep it until that node has it. It
 // applies to the runs that the node has at that moment.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type KeptCancel struct {
 	ID   identity.UUID   `cbor:"1,keyasint"`
 	Node identity.NodeID `cbor:"2,keyasint"`
@@ -33,29 +31,10 @@ type KeptCancel struct {
 	// Replaces says that By is a newer run of the same group.
 	Replaces bool `cbor:"10,keyasint,omitempty"`
 
-	span [25]byte // The parent of the spans that it causes. Messages and stores have it beside the cancel.
-}
-
-// cancelSpans has the span of each cancel in a message. Earlier releases ignore it, and send none.
-type cancelSpans [][25]byte
-
-func spansOf(cancels []KeptCancel) cancelSpans {
-	spans := make(cancelSpans, len(cancels))
-	for i := range cancels {
-		spans[i] = cancels[i].span
-	}
-	return spans
-}
-
-func (s cancelSpans) putInto(cancels []KeptCancel) {
-	for i := range min(len(s), len(cancels)) {
-		cancels[i].span = s[i]
-	}
+	Span [25]byte `cbor:"40,keyasint,omitzero"` // The parent of the spans that it causes.
 }
 
 // MaxCancels is the most kept cancels in one message.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const MaxCancels = 64
 
 // Selects reports whether c applies to r.
@@ -81,40 +60,25 @@ func (c *KeptCancel) trim() {
 }
 
 // A CancelTaker is a [RunKeeper] that takes kept cancels.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type CancelTaker interface {
 	// TakeCancels cancels runs, and does not wait for their end. It may get the same cancel several times.
 	TakeCancels([]KeptCancel)
 }
 
 // A Receipt says that a registrar has a [Report].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Receipt struct {
 	Registrar identity.UUID `cbor:"1,keyasint"`
 	Voters    int           `cbor:"2,keyasint"`           // How many registrars the cluster has.
 	Cancels   []KeptCancel  `cbor:"3,keyasint,omitempty"` // All that the registrar keeps for the reporting node.
 }
 
-// A wireReceipt is the message that carries a Receipt.
-type wireReceipt struct {
-	Receipt
-
-	CancelSpans cancelSpans `cbor:"40,keyasint,omitempty"`
-}
-
 // A ReceiptGiver is a [History] that keeps cancels, and gives receipts.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type ReceiptGiver interface {
 	// GiveReceipt gets a report that asks for a receipt. It calls send, unless the history cannot give one now.
 	GiveReceipt(node identity.NodeID, r *Report, send func(Receipt))
 }
 
 // ErrCancelsNotKept is the error of [Node.KeepCancels] if the [Collector] that answers has no [ReceiptGiver].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 var ErrCancelsNotKept = errors.New("the registrars keep no cancels")
 
 // Confirm returns nil when at least half of the registrars list these records. By then, the keeper of the node has got
@@ -125,7 +89,7 @@ var ErrCancelsNotKept = errors.New("the registrars keep no cancels")
 func (n *Node) Confirm(ctx context.Context, records ...RunRecord) error {
 	var letters []*letter
 	for _, r := range records {
-		r.trim()
+		r.Trim()
 		letters = append(letters, &letter{Value: &r})
 	}
 	for {
@@ -158,7 +122,7 @@ func (n *Node) KeepCancels(ctx context.Context, cancels []KeptCancel) error {
 // encodeCancels encodes as many of the first cancels as fit into a message, and returns these, too.
 func (n *Node) encodeCancels(cancels []KeptCancel) ([]byte, []KeptCancel) {
 	for ; ; cancels = cancels[:len(cancels)/2] {
-		data := n.encode(&batch{Report: &Report{Cancels: cancels, Receipt: true}, CancelSpans: spansOf(cancels)})
+		data := n.encode(&batch{Report: &Report{Cancels: cancels, Receipt: true}})
 		if len(data) <= n.bus.MaxPayload() || len(cancels) == 1 {
 			return data, cancels
 		}
@@ -237,10 +201,8 @@ func (n *Node) takeCancels(cancels []KeptCancel) bool {
 }
 
 // DeliverCancels gives a node at most [MaxCancels] cancels. isTaken is false if the node has no [CancelTaker].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) (isTaken bool, err error) {
-	data := must.Get(encoder.Marshal(question{Cancels: cancels, CancelSpans: spansOf(cancels)}))
+	data := must.Get(encoder.Marshal(question{Cancels: cancels}))
 	// Nodes of release 0.6 take no request above max_payload, and get no receipt until they have these cancels.
 	if half := len(cancels) / 2; half > 0 && len(data) > c.cfg.Bus.MaxPayload() {
 		if _, err := c.DeliverCancels(ctx, node, cancels[:half]); err != nil {
@@ -286,12 +248,9 @@ func (t *receiptTable) close(id string) {
 func (t *receiptTable) receive(subject, _ string, data []byte) {
 	var r *Receipt
 	if isPlain := len(data) == 1 && data[0] == wireVersion; !isPlain {
-		var w *wireReceipt
-		if decoder.Unmarshal(data, &w) != nil || w == nil {
+		if decoder.Unmarshal(data, &r) != nil || r == nil {
 			return
 		}
-		w.CancelSpans.putInto(w.Cancels)
-		r = &w.Receipt
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -13,8 +13,6 @@ import (
 )
 
 // A RunRecord is a run with what only its owner and admins may read. Registrars keep it after the node is gone.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type RunRecord struct {
 	Run    Run    `cbor:"1,keyasint"`
 	Args   []byte `cbor:"2,keyasint,omitempty"` // JSON.
@@ -47,13 +45,9 @@ type RunRecord struct {
 }
 
 // A Hash is a SHA-256 sum.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Hash = [32]byte
 
 // A RunFrame is a piece of the output of a run.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type RunFrame struct {
 	_    struct{} `cbor:",toarray"`
 	Kind byte     // FrameValue, or another number for the bytes of a program.
@@ -61,13 +55,9 @@ type RunFrame struct {
 }
 
 // FrameValue is the Kind of a [RunFrame] whose Data is JSON.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const FrameValue = 1
 
 // Limits of a [RunRecord]. [Node.Report] leaves out what exceeds them.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const (
 	// Limit (history): Arguments in the record of a run: {bytes}. Larger ones are not shown, and are kept only for the retry
 	// of a run that has not succeeded.
@@ -94,8 +84,8 @@ func (r *RunRecord) Size() int {
 	return size
 }
 
-// trim applies the limits to r. It does not modify the slices that r has.
-func (r *RunRecord) trim() {
+// Trim applies the limits of the history to r. It does not modify the slices that r has.
+func (r *RunRecord) Trim() {
 	r.HideStdin()
 	r.Run.Reason, r.Run.Summary = clip(r.Run.Reason), oneLine(r.Run.Summary)
 	if len(r.Args) > MaxRecordArgs {
@@ -177,8 +167,6 @@ func oneLine(text string) string {
 }
 
 // A Report is what a node asks all registrars to store. An empty one only says that the node keeps runs.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Report struct {
 	Records []RunRecord `cbor:"1,keyasint,omitempty"`
 	// Released are claims whose runs have not begun, and never will.
@@ -213,7 +201,7 @@ func (r *Report) check(node identity.NodeID) error {
 			return errors.New("a run in a state that no node reports")
 		}
 		record.Partial = false
-		record.trim()
+		record.Trim()
 	}
 	for i := range r.Ends {
 		end := &r.Ends[i]

@@ -21,7 +21,7 @@ func TestRunRecord_keepsTheEndOfItsOutput(t *testing.T) {
 		"a large value": {[]RunFrame{{Kind: FrameValue, Data: large}, {Kind: FrameValue, Data: []byte(`"end"`)}}, 1, false},
 	} {
 		r := RunRecord{Output: c.output}
-		r.trim()
+		r.Trim()
 		text := string(r.Text())
 		if len(r.Output) != c.frames || r.Cut != c.cut || r.Frames != uint64(len(c.output)) || text != "" && !strings.HasSuffix(text, "end\n") {
 			t.Errorf("%s: %d of %d frames, cut: %v, with the text %.20q", name, len(r.Output), r.Frames, r.Cut, text)
@@ -31,7 +31,7 @@ func TestRunRecord_keepsTheEndOfItsOutput(t *testing.T) {
 
 func TestRunRecord_saysWhatItLeavesOut(t *testing.T) {
 	r := RunRecord{Args: make([]byte, MaxRecordArgs+1), Result: make([]byte, MaxRecordResult), Run: Run{Summary: "a\n\x1b[2J" + strings.Repeat("é", 300)}}
-	r.trim()
+	r.Trim()
 	if !r.NoArgs || r.Args != nil || r.NoResult || !strings.HasPrefix(r.Run.Summary, "a  [2Jé") || !strings.HasSuffix(r.Run.Summary, "é…") {
 		t.Errorf("NoArgs: %v, NoResult: %v, summary %q", r.NoArgs, r.NoResult, r.Run.Summary)
 	}

@@ -29,7 +29,7 @@ type letter = outbox.Letter
 func (n *Node) Report(r RunRecord) { n.report(r) }
 
 func (n *Node) report(r RunRecord) *letter {
-	r.trim()
+	r.Trim()
 	l := &letter{ID: r.Run.ID, Version: 3 * r.Run.Moves, Size: r.Size(), Value: &r}
 	if r.Run.IsOver() { // An Announce may cross a later Report.
 		l.Version += 2
@@ -154,4 +154,13 @@ func (n *Node) encodeReport(letters []*letter, flags Report, room int) ([]byte, 
 			return data, letters
 		}
 	}
+}
+
+// Transfers returns the meter of the records that the node sends to registrars.
+func (n *Node) Transfers() *lag.Meter { return &n.transfers }
+
+// SaveTails sends the registrars an encoded runs.TailReport, and waits until one has stored it.
+func (n *Node) SaveTails(ctx context.Context, report []byte) error {
+	_, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), n.encode(&batch{Tails: report}))
+	return err
 }

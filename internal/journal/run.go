@@ -8,8 +8,6 @@ import (
 )
 
 // A Run is work that continues while its client is disconnected. One node keeps its state and output.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type Run struct {
 	ID        identity.UUID    `json:"id" cbor:"1,keyasint"`
 	Actor     identity.ActorID `json:"actor" cbor:"2,keyasint" doc:"The actor that does the work."`
@@ -96,8 +94,6 @@ type Run struct {
 }
 
 // The states of a [Run].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const (
 	RunQueued   = "queued" // It waits for a worker.
 	RunRunning  = OutcomeRunning

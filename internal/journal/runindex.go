@@ -68,8 +68,6 @@ func (p *pastRuns) find(q *RunQuery) (found []Run) {
 
 // A RunIndex finds the runs of all nodes. It asks the nodes for every query, so it needs no [History] to
 // survive a restart. From events it also knows the runs of nodes that are gone.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type RunIndex struct {
 	Collector *Collector
 	// Nodes returns the nodes that may be alive, and why some may be missing, or "".

@@ -11,14 +11,11 @@ import (
 // This file finds the running work that a registrar asks a node for. A full node that described all its contexts would
 // not answer within locateWait, and then nobody could cancel its work. So a node filters its contexts first.
 
-// A contextSearch describes the oldest running contexts that pass a filter, and counts all that pass it.
-type contextSearch = func(limit int, wants work.Filter) (oldest []Event, total int)
-
 // runningWhere describes the oldest running contexts that pass the filter, as many as fit into an answer, and counts
 // all that pass it.
 func (n *Node) runningWhere(wants work.Filter) (oldest []Event, total int) {
-	if n.search != nil {
-		return n.search(maxBatch, wants)
+	if n.Search != nil {
+		return n.Search(maxBatch, wants)
 	}
 	all, _ := n.running(math.MaxInt)
 	all = keepWanted(all, wants)

@@ -11,13 +11,9 @@ import (
 )
 
 // MaxPage is the most runs that one message lists.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const MaxPage = maxBatch
 
 // A RunQuery selects runs, the newest first.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type RunQuery struct {
 	ID     string        `cbor:"1,keyasint,omitempty"` // Only runs whose id ends with this text.
 	By     string        `cbor:"2,keyasint,omitempty"` // Only runs of this owner; see [IsOwnedBy].
@@ -42,8 +38,6 @@ type RunQuery struct {
 }
 
 // RunStates lists all states of a [Run].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 var RunStates = []string{RunQueued, RunRunning, RunOK, RunFailed, RunCanceled, RunDeadline, RunLost, RunUnknown}
 
 // Check returns an error if q names a state that does not exist.
@@ -143,8 +137,6 @@ func (q *RunQuery) List(next func(RunQuery) (RunList, error)) (RunList, error) {
 }
 
 // A RunList is the answer to a [RunQuery].
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 type RunList struct {
 	Runs    []Run             `json:"runs" cbor:"1,keyasint,omitempty" doc:"The newest first."`
 	More    bool              `json:"more,omitempty" cbor:"2,keyasint,omitempty" doc:"Whether the limit has left out older runs."`

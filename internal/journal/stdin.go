@@ -17,8 +17,6 @@ import (
 // record keeps it. Nodes of earlier releases report it, and histories may have it already, so readers hide it, too.
 
 // HiddenStdin is what records have in place of the member stdin, so that readers can tell that there was one.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 const HiddenStdin = `"stdin":"(not kept)"`
 
 // HideStdin replaces the member stdin in the arguments and the summary of r, and notes in its options that the run had

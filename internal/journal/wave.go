@@ -25,8 +25,6 @@ type Cancel struct {
 const maxListed = 20
 
 // AddCancel adds c to x.Cancels, which stay sorted by time. Cancels with the same name and reason count as one.
-//
-// Deprecated: Internal to Tandem. It keeps working, but other programs should not use it.
 func (x *Explanation) AddCancel(c Cancel) {
 	i := slices.IndexFunc(x.Cancels, func(o Cancel) bool { return o.Canceller.Name == c.Canceller.Name && o.Reason == c.Reason })
 	switch {

@@ -97,8 +97,7 @@ type batch struct {
 	Reports bool `cbor:"10,keyasint,omitempty"`
 	// A batch with a Report has nothing else but the spans of its cancels. Registrars of earlier releases take it for an
 	// empty one.
-	Report      *Report     `cbor:"11,keyasint,omitempty"`
-	CancelSpans cancelSpans `cbor:"40,keyasint,omitempty"`
+	Report *Report `cbor:"11,keyasint,omitempty"`
 	// IsOpener answers a question for a whole ID: the node has started that work, and all of its contexts are on
 	// Callees. Nodes of earlier releases set neither.
 	IsOpener bool            `cbor:"12,keyasint,omitempty"`
@@ -154,8 +153,7 @@ type question struct {
 	IDs    []identity.UUID `cbor:"8,keyasint,omitempty"`
 	Queued bool            `cbor:"9,keyasint,omitempty"`
 
-	Cancels     []KeptCancel `cbor:"10,keyasint,omitempty"`
-	CancelSpans cancelSpans  `cbor:"40,keyasint,omitempty"`
+	Cancels []KeptCancel `cbor:"10,keyasint,omitempty"`
 
 	// Work, with Running, asks for the contexts and the waiting jobs of Owner, or of everyone.
 	Work bool `cbor:"11,keyasint,omitempty"`

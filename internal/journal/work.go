@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -20,8 +21,8 @@ func (n *Node) answerWork(owner string, room int, b *batch) {
 	isService := n.serviceCheck()
 	b.Events, b.Running = n.runningWhere(func(c work.Context) bool { return isSelected(c.Opener, owner) && !isService(c.Actor) })
 	var waiting []work.Item
-	if n.waiting != nil {
-		waiting = slices.DeleteFunc(n.waiting(), func(i work.Item) bool { return !isSelected(i.Opener, owner) })
+	if n.Waiting != nil {
+		waiting = slices.DeleteFunc(n.Waiting(), func(i work.Item) bool { return !isSelected(i.Opener, owner) })
 	}
 	b.Waiting = firstItems(waiting, maxBatch)
 	for len(b.Waiting.Items) > 0 && len(must.Get(encoder.Marshal(b.Waiting))) > room/2 { // The contexts get the rest.
@@ -138,4 +139,13 @@ func someNodes(nodes []identity.NodeID) string {
 		return nodes[0].Name
 	}
 	return fmt.Sprintf("%s and %d more", nodes[0].Name, len(nodes)-1)
+}
+
+// FindWork asks a registrar for the work of owner, or for all work if owner is empty. The error matches
+// fault.ErrUnreachable if no registrar can be asked.
+func (n *Node) FindWork(ctx context.Context, owner string) (list work.List, err error) {
+	if err := n.askAndRetry(ctx, n.subjects.work(), owner, &list); err != nil {
+		return work.List{}, fmt.Errorf("ask a registrar what runs and waits: %w", err)
+	}
+	return list, nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/actor/nurseries"
 	"github.com/tandem-actors/tandem/internal/actor/observe"
 	"github.com/tandem-actors/tandem/internal/actor/shutdown"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -82,7 +81,7 @@ func New(self identity.NodeID, cfg driver.Config) (*Node, error) {
 	if n.Observer, err = observe.New(n.ID, cfg.Logger, cfg.TracerProvider, cfg.MaxSpan, cfg.MeterProvider, n.read); err != nil {
 		return nil, err
 	}
-	n.Observer.Journal.Internal(door.Key{}).SetWork(n)
+	n.Observer.Journal.Work = n
 	n.Closing, n.stop = context.WithCancelCause(context.Background())
 	n.Hard, n.abort = context.WithCancel(context.Background())
 	n.EndLimits = shutdown.Limits{Hard: n.Hard.Done(), Grace: cfg.CancelGrace, More: cfg.Heartbeat}
@@ -103,9 +102,9 @@ func (n *Node) Listen(b transport.Bus, port transport.PortConfig) (err error) {
 	n.Observer.Journal.Direct, n.Observer.Journal.Requests = n.Port.Direct, n.runningRequests
 	n.Observer.Journal.Callees = n.callees
 	n.Observer.Journal.IsService = n.isUnlisted
-	n.Observer.Journal.Internal(door.Key{}).SetSearch(n.describeRunning)
-	n.Observer.Journal.Internal(door.Key{}).SetCallers(n.CallersOf)
-	n.Observer.Journal.Internal(door.Key{}).SetEntity(n.liveEntity)
+	n.Observer.Journal.Search = n.describeRunning
+	n.Observer.Journal.Callers = n.CallersOf
+	n.Observer.Journal.Entity = n.liveEntity
 	return n.Observer.Journal.Serve(b, port.Realm, n.oldest)
 }
 

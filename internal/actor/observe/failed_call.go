@@ -11,7 +11,6 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
@@ -50,7 +49,7 @@ func (o *Observer) AdmitCall(call *journal.Run, err error) bool {
 	isAllowed := o.failed.limiter.Allow(f, call.Ended)
 	o.failed.mu.Unlock()
 	if !isAllowed {
-		o.Journal.Internal(door.Key{}).DropCall()
+		o.Journal.DropCall()
 	}
 	return isAllowed
 }
@@ -59,7 +58,7 @@ func (o *Observer) AdmitCall(call *journal.Run, err error) bool {
 // connects.
 func (o *Observer) HideCalls() {
 	o.isPrivate = true
-	o.Journal.Internal(door.Key{}).AddPrivate(func(identity.ActorID) bool { return true })
+	o.Journal.AddPrivate(func(identity.ActorID) bool { return true })
 }
 
 // ReportCall sends the history the record of a call in ctx that has failed with err. The record has no arguments. t is nil
@@ -87,5 +86,5 @@ func (o *Observer) ReportCall(ctx context.Context, t *Trail, call *journal.Run, 
 	if span.IsSampled() {
 		r.Options = []byte(`{"trace":"` + span.TraceID().String() + `"}`)
 	}
-	o.Journal.Internal(door.Key{}).ReportCall(r)
+	o.Journal.ReportCall(r)
 }

@@ -89,7 +89,7 @@ func Jobs(ctx context.Context, n *cluster.Node, q Query) (List, error) {
 	if err != nil {
 		return List{}, err
 	}
-	found, err := n.Internal(door.Key{}).Journal().Internal(door.Key{}).FindWork(ctx, q.By)
+	found, err := n.Internal(door.Key{}).Journal().FindWork(ctx, q.By)
 	switch {
 	case ctx.Err() != nil:
 		return List{}, context.Cause(ctx)

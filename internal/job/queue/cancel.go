@@ -5,13 +5,11 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// A Cancel cancels the runs that have not begun. It may be repeated with the same id. Except for Span and Proof, its fields and
-// their keys are those of a [journal.KeptCancel], which the previous release uses in its place.
+// A Cancel cancels the runs that have not begun. It may be repeated with the same id.
 type Cancel struct {
 	ID       identity.UUID    `cbor:"1,keyasint"`
 	Run      identity.UUID    `cbor:"3,keyasint,omitzero"`
@@ -31,19 +29,17 @@ type Cancel struct {
 
 // KeptFor returns c in the form that registrars keep for a silent node.
 func (c *Cancel) KeptFor(node identity.NodeID) journal.KeptCancel {
-	kept := journal.KeptCancel{
+	return journal.KeptCancel{
 		ID: c.ID, Node: node, Run: c.Run, Batch: c.Batch, Owner: c.Owner,
-		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces,
+		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces, Span: c.Span,
 	}
-	*journal.Internal(door.Key{}).CancelSpan(&kept) = c.Span
-	return kept
 }
 
 // FromKept is the reverse of [Cancel.KeptFor].
 func FromKept(c *journal.KeptCancel) *Cancel {
 	return &Cancel{
 		ID: c.ID, Run: c.Run, Batch: c.Batch, Owner: c.Owner,
-		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces, Span: *journal.Internal(door.Key{}).CancelSpan(c),
+		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces, Span: c.Span,
 	}
 }
 

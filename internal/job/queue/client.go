@@ -12,7 +12,6 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -290,9 +289,6 @@ func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 	_, err = c.send(ctx, Ping{}, pingTimeout)
 	return errors.Is(err, fault.ErrUnreachable)
 }
-
-// Trim applies the limits of the history to r.
-func Trim(r *journal.RunRecord) { journal.Internal(door.Key{}).Trim(r) }
 
 // shorten fits the records in r to one message of the bus, because registrars of release 0.6 take no more. It reports
 // whether r is of a kind that has records.

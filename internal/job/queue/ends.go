@@ -16,7 +16,7 @@ func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []jou
 		x := Exchange{Node: node}
 		room := min(MaxPart, c.Bus.MaxPayload()/2)
 		for _, end := range ends[stored:] {
-			Trim(&end)
+			end.Trim()
 			requeue := requeues[end.Run.ID]
 			if room -= EndSize(&end, requeue); room < 0 && len(x.Ended) > 0 {
 				break

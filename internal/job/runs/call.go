@@ -42,7 +42,7 @@ type Call struct {
 // KeepIfFailed sends a record of call to the history if end is a failure. It does not wait for the record to be stored.
 func (c Client) KeepIfFailed(call Call, end *job.End) {
 	if state := stateOfCall(call.Job, end); state != "" {
-		c.Node.Internal(door.Key{}).Journal().Internal(door.Key{}).ReportCall(call.record(state, end))
+		c.Node.Internal(door.Key{}).Journal().ReportCall(call.record(state, end))
 	}
 }
 

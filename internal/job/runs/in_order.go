@@ -32,7 +32,7 @@ func (s Starter) QueueInOrder(ctx context.Context, all []Addition) (queued Queue
 		if len(add.Waiting.Request) > queue.MaxInline {
 			break
 		}
-		queue.Trim(&add.Record)
+		add.Record.Trim()
 		adds = append(adds, add)
 	}
 	if len(adds) == 0 {

@@ -3,7 +3,6 @@ package runs
 import (
 	"encoding/json"
 
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
@@ -18,7 +17,7 @@ type RecordedLog struct {
 // LogOf packs as many of the newest frames as a record may have. last is the number of the last one.
 func LogOf(last uint64, frames []journal.RunFrame) *RecordedLog {
 	record := &journal.RunRecord{Frames: last, Output: frames}
-	journal.Internal(door.Key{}).Trim(record)
+	record.Trim()
 	log := &RecordedLog{Frames: record.Frames, Cut: record.Cut}
 	for _, f := range record.Output {
 		log.Data = AppendFrame(log.Data, Kind(f.Kind), f.Data)

@@ -117,7 +117,7 @@ func (c Client) Reached(ctx context.Context, targets []journal.Target) (reached 
 	}
 	var found work.List
 	if slices.ContainsFunc(targets, journal.Target.IsRequest) { // A request does not say which actor it is for.
-		found, err = c.Node.Internal(door.Key{}).Journal().Internal(door.Key{}).FindWork(ctx, job.Owner(grant.Of(ctx).Caller))
+		found, err = c.Node.Internal(door.Key{}).Journal().FindWork(ctx, job.Owner(grant.Of(ctx).Caller))
 	}
 	isReached := make(map[identity.UUID]bool) // By request.
 	for _, item := range found.Items {

@@ -55,7 +55,7 @@ func (s Starter) PrepareAdd(ctx context.Context, r *Addition) (*queue.Add, error
 		return nil, &cluster.TooLarge{Size: size, Limit: most}
 	}
 	q, add := s.queueClient(), r.Inline(ctx)
-	queue.Trim(&add.Record)
+	add.Record.Trim()
 	data := add.Waiting.Request
 	if len(data) <= queue.MaxInline {
 		return add, nil

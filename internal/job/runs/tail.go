@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -56,7 +55,7 @@ func (t *Tail) AddTo(record *journal.RunRecord) {
 	if t.Log != nil {
 		record.Details = (&Details{Log: t.Log}).Encode()
 	}
-	journal.Internal(door.Key{}).Trim(record)
+	record.Trim()
 }
 
 // MayLackEnd reports whether run may have had output after the last frame that readers get, because it is lost.

@@ -69,7 +69,7 @@ type Set struct {
 // New returns a Set without pools.
 func New(n *cluster.Node, log *slog.Logger) *Set {
 	s := &Set{node: n, log: log}
-	n.Internal(door.Key{}).Journal().Internal(door.Key{}).AddPrivate(s.isPrivate)
+	n.Internal(door.Key{}).Journal().AddPrivate(s.isPrivate)
 	return s
 }
 

@@ -78,7 +78,7 @@ func (r *registrar) stallHistoryQuestions(ctx context.Context) (stop func(), err
 	if r.broker == nil { // An external one runs for longer than any subscription.
 		return func() {}, nil
 	}
-	stop, err = r.bus.Subscribe(journal.Internal(door.Key{}).HistorySubject(r.cfg.Realm), "", func(string, string, []byte) {})
+	stop, err = r.bus.Subscribe(journal.HistorySubject(r.cfg.Realm), "", func(string, string, []byte) {})
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
 	_ = r.bus.Flush(ctx) // If it fails, the subscription only begins later.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -34,7 +33,7 @@ func mustStop(t *testing.T, parts []part) {
 func deniesHistory(t *testing.T, bus *transport.NATS) bool {
 	ctx, stop := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer stop()
-	_, err := bus.Request(ctx, journal.Internal(door.Key{}).HistorySubject(""), nil)
+	_, err := bus.Request(ctx, journal.HistorySubject(""), nil)
 	return errors.Is(err, fault.ErrUnreachable)
 }
 

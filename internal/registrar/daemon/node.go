@@ -10,9 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/registrar/dashboard"
 	"github.com/tandem-actors/tandem/transport"
@@ -34,7 +32,7 @@ func (r *registrar) work() dashboard.Work {
 		History: r.history, Queue: &queue.Client{Bus: r.data, Realm: r.cfg.Realm},
 		WithNode: func(ctx context.Context, f func(*cluster.Node) error) error { return r.node.use(ctx, pageLinger, f) },
 		Callers: func(ctx context.Context, node identity.UUID, actor string) (*calls.Counts, error) {
-			return journal.Internal(door.Key{}).AskCallers(ctx, r.journal, node, actor)
+			return r.journal.AskCallers(ctx, node, actor)
 		},
 	}
 }

@@ -321,7 +321,7 @@ func (r *registrar) startService(ctx context.Context, url string) (err error) {
 		return err
 	}
 	locator := &journal.Locator{Bus: r.data, Realm: r.cfg.Realm, Match: r.discovery.Match, Doubt: r.whyNodesMayBeMissing, Collector: r.journal}
-	journal.Internal(door.Key{}).SetMatchUUID(locator, r.discovery.Internal(door.Key{}).MatchUUID)
+	locator.MatchUUID = r.discovery.Internal(door.Key{}).MatchUUID
 	if r.stopLocator, err = locator.Serve(); err != nil {
 		return err
 	}
@@ -471,5 +471,5 @@ func (r *registrar) isReady() error {
 
 // askWork asks a node for the work of its pools and other actors.
 func (r *registrar) askWork(ctx context.Context, node identity.UUID, jobsOf string) ([]journal.PoolLoad, *work.Actors, error) {
-	return journal.Internal(door.Key{}).AskWork(ctx, r.journal, node, jobsOf)
+	return r.journal.AskWork(ctx, node, jobsOf)
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -21,7 +20,7 @@ import (
 func (k *keeper) failCall(at *keeper, actor string, ancestors ...identity.UUID) identity.UUID {
 	details := runs.Details{ErrorType: "KeyError", Stack: "secret " + strings.Repeat("line\n", 400)}
 	id := identity.New()
-	k.Node.Internal(door.Key{}).ReportCall(&journal.RunRecord{
+	k.ReportCall(&journal.RunRecord{
 		Run: journal.Run{
 			ID: id, By: "alice", Actor: identity.ActorID{Name: actor, UUID: identity.New(), Node: at.id}, State: journal.RunFailed,
 			Reason: "secret", Summary: "secret", Ended: time.Now(), Ancestors: journal.Lineage("").With(ancestors...),
@@ -102,7 +101,7 @@ func TestCalls_C4_replaceNoOtherEntry(t *testing.T) {
 		derived := identity.UUID{6: 0x80, 15: 1}
 		ids := []identity.UUID{identity.New(), derived}
 		for _, id := range ids {
-			gate.Node.Internal(door.Key{}).ReportCall(&journal.RunRecord{Run: journal.Run{ID: queue.CallID(id), State: journal.RunFailed}})
+			gate.ReportCall(&journal.RunRecord{Run: journal.Run{ID: queue.CallID(id), State: journal.RunFailed}})
 		}
 		w.pass(time.Second)
 		if r.has(ids[0]) || r.has(derived) || r.Status().DroppedCalls != 2 {
@@ -114,7 +113,7 @@ func TestCalls_C4_replaceNoOtherEntry(t *testing.T) {
 func TestCalls_C2_aDropIsCountedWithoutALaterRecord(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		w.node("gate").Node.Internal(door.Key{}).DropCall()
+		w.node("gate").DropCall()
 		w.pass(time.Second)
 		if got := w.named("r0").Status().DroppedCalls; got != 1 {
 			w.Errorf("it has counted %d calls as dropped, want 1", got)
@@ -158,7 +157,7 @@ func TestCalls_C3_haveDetailsOnlyIfTheirNodeAllowsThat(t *testing.T) {
 	inWorld(t, func(w *world) {
 		gate, pool := w.node("gate"), w.node("pool")
 		frozen, dead := w.node("frozen"), w.node("dead")
-		pool.Node.Internal(door.Key{}).AddPrivate(func(a identity.ActorID) bool { return a.Name == "vault" })
+		pool.AddPrivate(func(a identity.ActorID) bool { return a.Name == "vault" })
 		frozen.bus.Stall()
 		dead.kill()
 		calls := map[identity.UUID]bool{

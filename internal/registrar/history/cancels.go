@@ -122,7 +122,9 @@ func (h *History) releaseCancels(node identity.UUID, isDone func([]journal.KeptC
 		}
 		var entries []*store.Entry
 		for _, c := range cancels {
-			entries = append(entries, &store.Entry{Cancel: &c, Released: true})
+			e := store.CancelEntry(&c)
+			e.Released = true
+			entries = append(entries, e)
 		}
 		if h.entries.Write(h.lifetime, entries) != nil || !more {
 			return

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/batches"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -47,12 +46,12 @@ var rules = sync.OnceValue(func() map[string]rule {
 		"work":        {never, refuseWork},
 		"batches":     {never, batches.Refusal},
 		"failures":    {failures.NamesOnlyIDs, failures.Refusal},
-		"explain":     {never, journal.Internal(door.Key{}).ExplainRefusal},
-		"explain-for": {never, journal.Internal(door.Key{}).ExplainRefusal},
+		"explain":     {never, journal.ExplainRefusal},
+		"explain-for": {never, journal.ExplainRefusal},
 
 		"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, refuseSearch},
 		"runs":    {decoded(allowsRuns), refuseRuns},
-		"history": {decoded(allowsHistory), journal.Internal(door.Key{}).HistoryRefusal},
+		"history": {decoded(allowsHistory), journal.HistoryRefusal},
 		"ids":     {decoded(allowsID), runs.IDRefusal},
 
 		queueTopic: {allowsQueue, refuseQueue},

@@ -203,7 +203,7 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 // carries only its state. That is not done if a retry may follow, because only the dispatcher can tell whether such an
 // end is final. c.mu is held.
 func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
-	queue.Trim(&record)
+	record.Trim()
 	requeue := taken.takeRequeue()
 	c.outbox.addEnd(record, requeue)
 	if record.Size() > maxEndSize && !record.Run.MayRetry() {

@@ -201,7 +201,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	// the clock that the pools use. The variable sent only measures the round trip.
 	req.sent = c.now()
 	// Watch reports the progress of a large transfer, so that a stopping node keeps waiting for it.
-	a, err := q.Try(lag.Watch(ctx, c.node.Internal(door.Key{}).Journal().Internal(door.Key{}).Transfers().Moved), &req.Exchange)
+	a, err := q.Try(lag.Watch(ctx, c.node.Internal(door.Key{}).Journal().Transfers().Moved), &req.Exchange)
 	if err == nil {
 		c.position.advance(a.Position)
 		c.applyAnswer(ctx, req, &a, time.Since(sent))

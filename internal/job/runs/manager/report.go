@@ -96,7 +96,7 @@ func (m *Manager) report(r *run) {
 	}
 	m.node.Internal(door.Key{}).Journal().Report(record)
 	// The journal may drop the record under load. The outbox then resends it to the dispatcher.
-	queue.Trim(&record)
+	record.Trim()
 	m.outbox.addEnd(record, nil)
 }
 

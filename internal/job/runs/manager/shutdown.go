@@ -198,7 +198,7 @@ func (m *Manager) Leave(ctx context.Context) {
 	m.mu.Unlock()
 	m.leaveResults()
 	// This timeout stands still while a large transfer makes progress, for at most MaxSlack.
-	flushing, stop := m.node.Internal(door.Key{}).Journal().Internal(door.Key{}).Transfers().WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
+	flushing, stop := m.node.Internal(door.Key{}).Journal().Transfers().WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()
 	m.await(flushing, m.consumer.isDone)
 	// Stop talking to the dispatcher, which has confirmed all ends or is out of time.

@@ -82,7 +82,7 @@ func (s *tailSaver) saveRound(ctx context.Context) error {
 	}
 	ctx, stop := lag.WithTimeout(ctx, tailTimeout)
 	defer stop()
-	if err := s.m.node.Internal(door.Key{}).Journal().Internal(door.Key{}).SaveTails(ctx, queue.Marshal(report)); err != nil {
+	if err := s.m.node.Internal(door.Key{}).Journal().SaveTails(ctx, queue.Marshal(report)); err != nil {
 		s.limit.Lower(err)
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -36,7 +35,7 @@ type Entry struct {
 	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key, or Cancel or Note is no longer needed.
 
 	Cancel     *journal.KeptCancel `cbor:"16,keyasint,omitempty"`
-	CancelSpan [25]byte            `cbor:"40,keyasint,omitzero"` // Of Cancel, whose encoding leaves it out.
+	CancelSpan [25]byte            `cbor:"40,keyasint,omitzero"` // The Span of Cancel, which is stored without it.
 
 	Note *Note `cbor:"25,keyasint,omitempty"`
 
@@ -49,13 +48,15 @@ type Entry struct {
 
 // CancelEntry returns the entry that keeps c for its node.
 func CancelEntry(c *journal.KeptCancel) *Entry {
-	return &Entry{Cancel: c, CancelSpan: *journal.Internal(door.Key{}).CancelSpan(c)}
+	bare := *c
+	bare.Span = [25]byte{}
+	return &Entry{Cancel: &bare, CancelSpan: c.Span}
 }
 
 // KeptCancel is the reverse of [CancelEntry].
 func (e *Entry) KeptCancel() journal.KeptCancel {
 	c := *e.Cancel
-	*journal.Internal(door.Key{}).CancelSpan(&c) = e.CancelSpan
+	c.Span = e.CancelSpan
 	return c
 }
 
