@@ -38,6 +38,6 @@ func TestWait_withoutPlainJSONFailsOnlyWhoNeedsTheResult(t *testing.T) {
 	wantIs(t, errOf(must(echo.FindRun(ctx, jobs, run.ID))(t).Wait(ctx)), cluster.ErrMisuse)
 	wantIs(t, errOf(must(cluster.Func[any, cluster.None](echo).FindRun(ctx, jobs, run.ID))(t).Wait(ctx)), nil)
 
-	send(http.MethodGet, "/v1/runs/"+run.ID, "", http.Header{"X-Tandem-Part": {"gateway"}}) // As a command of release 0.6 does.
+	send(http.MethodGet, "/v1/runs/"+run.ID, "", http.Header{"X-Tandem-Reads": {"tandem-values"}})
 	equal(t, string(run.Result), nan)
 }

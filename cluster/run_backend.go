@@ -1,21 +1,16 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
-	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
 
@@ -54,14 +49,6 @@ type nodeBackend struct {
 
 // serve carries out the request of another node.
 func (n nodeBackend) serve(ctx context.Context, r runapi.Request) (runapi.Answer, error) {
-	r.Format = work.ReceivedFormat(ctx)
-	r.IsEarlier = r.Format == ""
-	if !r.IsBytes {
-		r.Arg = gojson.Reveal(r.Arg)
-	}
-	for i := range r.NewRuns {
-		r.NewRuns[i].Arg = gojson.Reveal(r.NewRuns[i].Arg)
-	}
 	a := n.Try(ctx, r)
 	a.IsDraining = n.engine.IsDraining()
 	if a.Failure != nil && n.engine.IsClosed() { // The caller is not closed, and can ask another node.
@@ -152,14 +139,6 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 // askAt sends r to the backend at p. A canceled call waits for its end, which a frozen node never confirms. A request
 // about runs must return at its deadline, so a goroutine of the node does that wait. ctx must end when the node closes.
 func (n nodeBackend) askAt(ctx context.Context, p *Portal, r runapi.Request) (runapi.Answer, error) {
-	ctx = work.WithFormat(ctx, cmp.Or(r.Format, tagged.FormatGo))
-	if !r.IsBytes {
-		r.Arg = gojson.Hide(r.Arg)
-	}
-	r.NewRuns = slices.Clone(r.NewRuns) // The caller may try another node.
-	for i := range r.NewRuns {
-		r.NewRuns[i].Arg = gojson.Hide(r.NewRuns[i].Arg)
-	}
 	if _, hasDeadline := ctx.Deadline(); r.Op == runapi.Call || !hasDeadline {
 		return askBackend.Call(ctx, p, r)
 	}

@@ -190,9 +190,6 @@
 // and the caller reads those. Nodes up to release 0.6 name no format.
 // With plain, the argument begins like their packed values, but is none.
 //
-// A result or a message may have the format "go". Readers of releases up to 0.6 then get its
-// whole floats without a fraction.
-//
 // # Output of jobs
 //
 // If a worker runs several jobs at once, the node cannot tell whose output it reads. It marks
@@ -286,9 +283,7 @@
 //
 // The query parameter part is "results", which is the default, "result" or "error"; see
 // [Results], [Result] and [AfterErr]. It may also be the id of one of those runs.
-// With the header "X-Tandem-Reads: plain", results are plain JSON. With "tandem-values", they
+// Results are plain JSON. With the header "X-Tandem-Reads: tandem-values", they
 // come as they are stored, and the member format of a line says how that is, if it is known.
-// Without the header they are plain, too, but a whole float of Go has no fraction, and a result
-// without plain JSON comes as it is stored.
 // A node that cannot open the port sends after_problem instead, a text that says why.
 package worker

@@ -51,7 +51,6 @@ type Job struct {
 	afterURL, afterToken, afterProblem string
 
 	canReport bool // whether the node takes progress
-	hasFormat bool // whether the call names one; otherwise it has passed a release whose programs refuse 10.0 for an integer
 
 	ctx    context.Context // done when the job is canceled or over
 	cancel context.CancelCauseFunc
@@ -79,7 +78,7 @@ func newJob(ctx context.Context, conn *Conn, call *Frame, streams bool) *Job {
 		Traceparent: call.Traceparent, Tracestate: call.Tracestate, Baggage: call.Baggage, MaxBytes: call.MaxBytes,
 		Attempt: max(1, call.Attempt), Retries: call.Retries, After: call.After,
 		id: call.ID, info: Info{call.JobID, call.Node, call.Caller, call.CallerID, call.Token}, conn: conn, streams: streams,
-		window: call.Window, credit: call.Window, Function: call.Endpoint, hasFormat: call.Format != "",
+		window: call.Window, credit: call.Window, Function: call.Endpoint,
 		afterURL: call.AfterURL, afterToken: call.AfterToken, afterProblem: call.AfterProblem,
 	}
 	if call.TickMS != 0 {
@@ -202,9 +201,6 @@ func (j *Job) frame(kind Kind, v any) (f *Frame, err error) {
 		f.Bytes = raw
 		return f, nil
 	}
-	text, err := gojson.MarshalHidden(v)
-	if f.Value = gojson.AsBefore(text); j.hasFormat && len(f.Value) < len(text) {
-		f.Value, f.Format = gojson.Reveal(text), "go"
-	}
+	f.Value, err = gojson.Marshal(v)
 	return f, err
 }

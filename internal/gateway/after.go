@@ -51,20 +51,14 @@ func (g *Gateway) serveAfter(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", web.Lines)
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false)
-	isEarlier := isEarlierApp(r.Header, grant.Of(ctx))
-	wantsTags := isEarlier || readsTags(r.Header)
-	isEarlierReader := r.Header.Get(api.HeaderReads) == "" || isEarlierClient(r.Header) // All our helpers now say what they read.
+	wantsTags := readsTags(r.Header)
 	ctx = asClient(grant.Everywhere(ctx), n)
 	err := reader.Read(ctx, query.Get("part"), max(0, from), func(end runs.End) (err error) {
 		run := &end.Run
 		line := afterLine{ID: run.ID, Actor: run.Actor.Name, Endpoint: run.Endpoint, State: run.State, Result: end.Result, Problem: api.ProblemOf(end)}
 		answers := newAnswers(ctx, n, *run, wantsTags)
-		answers.isEarlier = isEarlierReader
 		if line.Result, err = answers.convert(end.Result); err == nil && wantsTags {
 			line.Format, err = answers.formatOf(end.Result)
-		}
-		if err == nil && isEarlier {
-			line.Result, err = forEarlierApp(line.Format, line.Result)
 		}
 		if err != nil {
 			return err

@@ -63,7 +63,7 @@ func (l *Local) Await(ctx context.Context, r api.Wait) (none RunState, _ error) 
 	end := runs.EndOf(record)
 	state := api.StateOf(end.Run)
 	state.AddContent(end, record) // A program may find only its own runs.
-	if state, err = convertResult(ctx, http.Header{api.HeaderReads: {r.Reads}}, n, state); err != nil {
+	if state, err = convertResult(ctx, nil, n, state); err != nil {
 		return none, api.Explain(err)
 	}
 	return state, nil
@@ -167,7 +167,7 @@ func (g *Gateway) awaitAnywhere(ctx context.Context, n *cluster.Node, in *getRun
 	if ctx.Value(awaitedKey{}) != nil {
 		state.Arguments, state.Summary = nil, ""
 	}
-	// This counts the arguments, too, and a result that a node of an earlier release has sent without asking.
+	// This counts the arguments, too.
 	if size := len(state.Result) + len(state.Arguments); size > runs.Large {
 		if err := room.Reserve(ctx, size); err != nil {
 			return none, err

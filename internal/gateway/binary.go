@@ -23,7 +23,7 @@ func (r *reply) result(in *runInput, end *job.End) (*answer, error) {
 			return &answer{body: data, kind: web.Bytes}, nil
 		}
 	}
-	text, err := r.resultOf(end)
+	text, err := end.JSON()
 	if r.isRaw && in.wantsBytes() && string(text.OrNull()) == string(value.Null) {
 		return &answer{kind: web.Bytes}, err
 	}
@@ -38,7 +38,7 @@ func (r *reply) bytesAnswer(in *runInput, end *job.End) (*answer, error) {
 		return &answer{body: data, kind: web.Bytes}, nil
 	}
 	isNothing := end.Result.IsNothing()
-	text, err := r.resultOf(end)
+	text, err := end.JSON()
 	isNothing = isNothing || string(text) == value.Null
 	if isNothing && wantsBytes && in.Type == web.Bytes {
 		return &answer{body: []byte{}, kind: web.Bytes}, err

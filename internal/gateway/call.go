@@ -149,6 +149,6 @@ func (c *call) encodeResult(end *job.End) (*answer, error) {
 	case in.Type == web.Bytes, to.kind == "" && in.wantsBytes():
 		return to.bytesAnswer(in, end)
 	}
-	text, err := to.resultOf(end)
+	text, err := end.JSON()
 	return &answer{body: text}, err
 }

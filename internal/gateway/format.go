@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
-	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -40,23 +39,16 @@ func declaredFormat(h http.Header) string {
 
 // formatOf returns the format of the argument of a request with the headers h. One that is not known is plain, because
 // other programs may use that parameter, too.
-func formatOf(h http.Header, arg []byte, isBytes bool) string {
-	switch format := declaredFormat(h); {
-	case format == tagged.FormatTags, tagged.IsFromGo(format):
+func formatOf(h http.Header) string {
+	if format := declaredFormat(h); format == tagged.FormatTags || tagged.IsFromGo(format) {
 		return format
-	case format != "", !isEarlierPython(h), isBytes && !tagged.HasMagic(arg):
-		return tagged.FormatPlain
 	}
-	return tagged.EarlierFormat(arg)
+	return tagged.FormatPlain
 }
 
 // setFormat gives w the format of the request with the headers h.
 func setFormat(w *job.Work, h http.Header) {
-	if w.Bytes != nil {
-		w.Format = formatOf(h, w.Bytes, true)
-	} else {
-		w.Format = formatOf(h, w.Arg, false)
-	}
+	w.Format = formatOf(h)
 	if w.Format == tagged.FormatTags {
 		return
 	}
@@ -66,20 +58,9 @@ func setFormat(w *job.Work, h http.Header) {
 	}
 }
 
-// needsBody reports whether setFormat may need more than the start of a body of bytes.
-func needsBody(h http.Header, start []byte) bool {
-	return tagged.HasMagic(start) && declaredFormat(h) == ""
-}
-
 // readsTags reports whether the client of a request wants the answers of runs as they are stored.
 func readsTags(h http.Header) bool {
-	return h.Get(api.HeaderReads) == tagged.FormatTags || isEarlierPython(h)
-}
-
-// isEarlierClient reports whether a request is from a command or a client of a release up to 0.6, or is made for a node of one.
-func isEarlierClient(h http.Header) bool {
-	reads := h.Get(api.HeaderReads)
-	return reads == api.ReadsEarlier || reads == "" && h.Get(web.HeaderPart) != ""
+	return h.Get(api.HeaderReads) == tagged.FormatTags
 }
 
 // answers converts the result and the messages of one run for one reader.
@@ -87,11 +68,6 @@ type answers struct {
 	run       journal.Run
 	wantsTags bool
 	format    func() (string, error) // It may ask a registrar.
-
-	// isEarlier says that the reader is of a release up to 0.6. It gets a whole float of Go without its fraction, and an
-	// answer without plain JSON as it is stored. It cannot say that it only waits for the end of the run, and would take an
-	// error for a failure of that.
-	isEarlier bool
 }
 
 // newAnswers returns the answers of run for the reader of ctx.
@@ -102,9 +78,7 @@ func newAnswers(ctx context.Context, n *cluster.Node, run journal.Run, wantsTags
 
 // answersFor returns the answers of run for the client of a request with the headers h.
 func answersFor(ctx context.Context, h http.Header, n *cluster.Node, run journal.Run) *answers {
-	a := newAnswers(ctx, n, run, readsTags(h))
-	a.isEarlier = isEarlierClient(h)
-	return a
+	return newAnswers(ctx, n, run, readsTags(h))
 }
 
 // formatOf returns the format of one answer. It may be empty if all formats have the same meaning for it.
@@ -121,11 +95,7 @@ func (a *answers) formatOf(text []byte) (string, error) {
 
 // convert returns one answer as the reader wants it. If it has no such form, the error is a problem.
 func (a *answers) convert(text []byte) ([]byte, error) {
-	if a.isEarlier {
-		text = gojson.AsBefore(text)
-	} else {
-		text = gojson.Reveal(text)
-	}
+	text = gojson.Reveal(text)
 	if a.wantsTags {
 		return text, nil
 	}
@@ -137,24 +107,12 @@ func (a *answers) convert(text []byte) ([]byte, error) {
 		return text, nil
 	}
 	plain, err := tagged.Plain(text)
-	if err != nil && a.isEarlier {
-		return text, nil
-	}
 	if err != nil {
 		const detail = "%s/%s has answered a Python caller in run %v with a value that has no plain JSON: %v"
 		return nil, web.Problemf(http.StatusNotAcceptable, api.CodeNoPlain, detail, a.run.Actor.Name, a.run.Endpoint, a.run.ID, err).
 			WithHint("read it through the function in Python, or let the function return what JSON has")
 	}
 	return plain, nil
-}
-
-// resultOf returns the result of a call as JSON, for the client of r.
-func (r *reply) resultOf(end *job.End) (value.JSON, error) {
-	if !r.isEarlier {
-		return end.JSON()
-	}
-	text, err := end.StoredJSON()
-	return gojson.AsBefore(text), err
 }
 
 // convertResult returns state with its result as the client of a request with the headers h reads it. A result without

@@ -65,7 +65,7 @@ func (b *body) beginUpload(to *reply, r *http.Request) error {
 	if err != nil {
 		return from.Close(err)
 	}
-	if time.Since(began) > b.g.startTime || needsBody(r.Header, start) {
+	if time.Since(began) > b.g.startTime {
 		return from.Close(from.ReadRest(start))
 	}
 	b.Data = start

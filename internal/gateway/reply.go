@@ -32,7 +32,6 @@ type reply struct {
 	started    *Frame
 	startDelay time.Duration
 
-	isEarlier  bool // see [isEarlierClient]
 	isCall     bool // the run that the client reads ends with the request
 	mayBeShort bool // the first frame may stay in the buffer for shortProgram
 

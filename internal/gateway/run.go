@@ -16,8 +16,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -46,7 +44,7 @@ func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput)
 	j := s.j
 	in.acceptLogs()
 	to := g.newReply(w, in.Accept)
-	to.j, to.isEarlier = j, isEarlierClient(r.Header)
+	to.j = j
 	if in.EarlyID {
 		to.idDelay = earlyHeartbeat
 	}
@@ -239,12 +237,8 @@ func (b *body) readArgument(w http.ResponseWriter, r *http.Request, in *runInput
 		}
 		return request, err
 	}
-	format := formatOf(r.Header, b.Data, in.Type == web.Bytes)
-	if tagged.IsFromGo(format) && !isBinary(in.Type) {
-		b.Data = gojson.Reveal(b.Data)
-	}
 	if in.Key != "" || in.mode.Run != (identity.UUID{}) {
-		request = in.hashes(keyOwner(r.Context()), r.URL.Query(), b.Data, format)
+		request = in.hashes(keyOwner(r.Context()), r.URL.Query(), b.Data, formatOf(r.Header))
 	}
 	switch in.Type {
 	case web.Bytes: // Bytes are passed on as they are.

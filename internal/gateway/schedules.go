@@ -93,7 +93,6 @@ func (g *Gateway) putSchedule(ctx context.Context, in *putScheduleInput) (*outpu
 		return nil, err
 	}
 	w := job.Work{Spec: job.Spec{Arg: in.Body.Arg}}
-	w.Receive(declaredFormat(in.header))
 	setFormat(&w, in.header)
 	in.Body.Arg, in.Body.Format = w.Arg, w.Format
 	ctx, stop := context.WithTimeout(g.withOrigin(ctx, n, true), endTimeout)

@@ -169,7 +169,7 @@ func (r atActor) cancelRacedRefusal(ctx context.Context, spec *Spec, err error) 
 // result is a placeholder with IsKept set. Otherwise argument waits for the whole upload.
 func (r atActor) argument(ctx context.Context, spec *Spec, kind Kind) (arg value.Data, err error) {
 	// IsPlain keeps raw bytes from being mistaken for the packed arguments of a Python function.
-	arg = value.Data{Bytes: r.work.Bytes, JSON: spec.argForActor(), IsPlain: r.work.IsPlain}
+	arg = value.Data{Bytes: r.work.Bytes, JSON: spec.Arg, IsPlain: r.work.IsPlain}
 	upload := r.work.Upload
 	if upload == nil {
 		return arg, nil

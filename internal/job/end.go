@@ -39,11 +39,6 @@ type End struct {
 // JSON returns the result of a function or a task. It is called once.
 func (e *End) JSON() (value.JSON, error) { return toJSON(e.Result.JSON, "result", e.Spec.Endpoint) }
 
-// StoredJSON is like [End.JSON], for a result that an earlier release may read; see [value.Undecoded.StoredJSON].
-func (e *End) StoredJSON() (value.JSON, error) {
-	return toJSON(e.Result.StoredJSON, "result", e.Spec.Endpoint)
-}
-
 // conclude completes the outcome of the job with its final error, which may be nil. If nothing ran, the context id of
 // the refused attempt is dropped, because it names no work.
 func (r *runner) conclude(err error) End {

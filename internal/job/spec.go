@@ -12,8 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/lease"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -187,28 +185,3 @@ func Line(v []byte) []byte {
 
 // IsEmpty reports whether the JSON value v is what an endpoint sends when it has nothing to say.
 func IsEmpty(v []byte) bool { return len(v) == 0 || string(v) == value.Null || string(v) == "{}" }
-
-// SentArg returns the argument of s for another process, which may be of an earlier release; see [gojson.Hide].
-func (s *Spec) SentArg() []byte {
-	if tagged.IsFromGo(s.Format) {
-		return gojson.Hide(s.Arg)
-	}
-	return s.Arg
-}
-
-// argForActor is like [Spec.SentArg] for an argument that is JSON. That of a schedule has the white space of its user,
-// in which the actor must find no hidden fraction.
-func (s *Spec) argForActor() []byte {
-	if tagged.IsFromGo(s.Format) {
-		return s.SentArg()
-	}
-	return gojson.AsBefore(s.Arg)
-}
-
-// Receive gives s the format that has arrived with it, and undoes [Spec.SentArg].
-func (s *Spec) Receive(format string) {
-	s.Format = format
-	if tagged.IsFromGo(format) {
-		s.Arg = gojson.Reveal(s.Arg)
-	}
-}

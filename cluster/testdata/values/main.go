@@ -113,7 +113,6 @@ func (s subject) checkJSON(sent reflect.Value) {
 	want, wantErr := try(func() ([]byte, error) { return json.Marshal(sent.Interface()) })
 	if wantErr == nil {
 		want, wantErr = try(func() ([]byte, error) { return gojson.Correct(want, sent.Interface()) })
-		want = gojson.Reveal(want)
 	}
 	want = []byte(strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(string(want))) // We do not write for HTML.
 	got, err := try(func() ([]byte, error) { return value.DecodeJSON(must(value.EncodeJSON(sent.Interface())), nil) })

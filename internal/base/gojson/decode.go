@@ -69,7 +69,7 @@ func adapt(text []byte, t reflect.Type) ([]byte, error) {
 	case t == reflect.TypeFor[time.Time]():
 		return adaptTime(text)
 	case t == reflect.TypeFor[big.Int](), reflect.Int <= kind && kind <= reflect.Uintptr && !hasUnmarshaler(t):
-		// Earlier releases have written a whole float as an integer, so programs rely on this.
+		// Package json writes a whole float as an integer, so programs expect that it fits one.
 		digits, isWhole := bytes.CutSuffix(text, []byte(fraction))
 		if f, err := strconv.ParseFloat(string(text), 64); isWhole && err == nil && strconv.FormatFloat(f, 'f', 0, 64) == string(digits) {
 			return digits, nil

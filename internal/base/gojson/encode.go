@@ -27,12 +27,6 @@ const fraction = ".0"
 // Marshal is like [json.Marshal], with the corrections of this package. It is the counterpart of [Unmarshal], which
 // puts each number into an interface as a float64. So such a float may have arrived as an integer, and gets no fraction.
 func Marshal(v any) ([]byte, error) {
-	text, err := MarshalHidden(v)
-	return Reveal(text), err
-}
-
-// MarshalHidden is like [Marshal], but hides those fractions; see [Hide].
-func MarshalHidden(v any) ([]byte, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return nil, explain(err, v)
@@ -55,8 +49,8 @@ func isInteger(text []byte) bool {
 	return isNumber && !bytes.ContainsAny(text, ".eE")
 }
 
-// Correct returns text, which package json has written for v, with each duration in ISO 8601, and a hidden fraction after
-// each whole float; see [Hide]. It writes each part anew that [IsMiswritten]. The output of a marshaler stays as it is.
+// Correct returns text, which package json has written for v, with each duration in ISO 8601, and a fraction after
+// each whole float. It writes each part anew that [IsMiswritten]. The output of a marshaler stays as it is.
 func Correct(text []byte, v any) ([]byte, error) {
 	m := marker{inInterfaces: true}
 	return m.correct(text, v)
@@ -144,7 +138,7 @@ func (m *marker) leaf(v reflect.Value, text []byte) error {
 	case v.Type() == durationType && isInteger(text):
 		m.replace(len(text), len(m.Rest), quotedDuration(v))
 	case v.CanFloat() && isInteger(text):
-		m.replace(0, len(m.Rest), hiddenFraction)
+		m.replace(0, len(m.Rest), fraction)
 	}
 	return nil
 }

@@ -48,8 +48,8 @@ func TestCorrect_leavesNoFloatAsAnInteger(t *testing.T) {
 		if err == nil {
 			text, err = Correct(text, v)
 		}
-		if got := Reveal(text); string(got) != want {
-			t.Errorf("got %s, %v; want %s", got, err, want)
+		if string(text) != want {
+			t.Errorf("got %s, %v; want %s", text, err, want)
 		}
 	}
 }

@@ -10,20 +10,7 @@ import (
 
 const fraction = ".0"
 
-// CutFractions returns arg without the fractions of its whole floats. places has the distances between those, as varints.
-func CutFractions(arg []byte) (cut, places []byte) {
-	cut = TrimFloats(arg)
-	last, missing := 0, 0
-	for i := 0; len(cut)+missing < len(arg); i++ {
-		if i == len(cut) || cut[i] != arg[i+missing] {
-			places = binary.AppendUvarint(places, uint64(i-last))
-			last, missing = i, missing+len(fraction)
-		}
-	}
-	return cut, places
-}
-
-// WithFractions undoes [CutFractions].
+// WithFractions returns cut with the fractions of its whole floats. places has the distances between those, as varints.
 func WithFractions(cut, places []byte) ([]byte, error) {
 	if len(places) == 0 {
 		return cut, nil

@@ -18,7 +18,7 @@ import (
 // Package encoding/json converts between Go values and JSON. Only types with the trait cborForm are converted
 // through CBOR, and even there encoding/json handles every part that has JSON or text methods.
 
-// marshalJSON returns v as JSON with hidden fractions; see [gojson.Hide].
+// marshalJSON returns v as JSON.
 func marshalJSON(v any) (text JSON, err error) {
 	var s scanner
 	if err := s.held(v, MaxDepth); err != nil {
@@ -29,8 +29,7 @@ func marshalJSON(v any) (text JSON, err error) {
 		if err := e.dynamic(v); err != nil {
 			return nil, err
 		}
-		text, err = toJSON(e.Bytes())
-		return gojson.Hide(text), err
+		return toJSON(e.Bytes())
 	}
 	if text, err = stdJSON(v); err != nil {
 		return nil, fmt.Errorf("value has no form in JSON: %w", err)

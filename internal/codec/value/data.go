@@ -6,8 +6,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"unicode/utf8"
-
-	"github.com/tandem-actors/tandem/internal/base/gojson"
 )
 
 // Data is a value to send that is either raw bytes or JSON. Pools and the gateway use it, because they learn
@@ -135,23 +133,6 @@ func (u Undecoded) Bytes() ([]byte, error) {
 // JSON returns the value as [DecodeJSON] does. It may reuse the payload, so u must not be used afterwards.
 func (u Undecoded) JSON() (JSON, error) {
 	return DecodeJSON(u.payload, func() bool { return u.isOld })
-}
-
-// StoredJSON is like [Undecoded.JSON], but keeps the fractions of Go hidden; see [gojson.Hide].
-func (u Undecoded) StoredJSON() (JSON, error) {
-	var text JSON
-	if IsJSON(u.payload) {
-		text, _, _ = jsonIn(u.payload) // The call below returns its error.
-	}
-	isCBOR, hasHidden := u.IsCBOR(), len(gojson.AsBefore(text)) < len(text)
-	revealed, err := u.JSON()
-	switch {
-	case err == nil && hasHidden: // A marshaler may have written other fractions, which stay.
-		return bytes.Clone(text), nil
-	case isCBOR:
-		return gojson.Hide(revealed), err
-	}
-	return revealed, err
 }
 
 // Base64 returns data as a JSON string in base64.

@@ -97,7 +97,7 @@ func badByte(data []byte) int {
 // decode decodes j into the value that into points to.
 func (j JSON) decode(into any, modes *decodeModes) (err error) {
 	defer catch(&err)
-	j = gojson.Reveal(j.Unmarked())
+	j = j.Unmarked()
 	v := reflect.ValueOf(into).Elem()
 	p := planOf(v.Type())
 	if !p.has(cborForm) {

@@ -9,15 +9,13 @@ import (
 	"reflect"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/tandem-actors/tandem/internal/base/gojson"
 )
 
 // A payload is an encoded value that nodes exchange. It has one of four forms:
 //
 //	raw    a []byte, as it is
 //	CBOR   mark, then the value
-//	JSON   mark, tagEmbedded, its length, then the text, which may have hidden fractions; see [gojson.Hide]
+//	JSON   mark, tagEmbedded, its length, then the text
 //	tagged taggedPrefix, the length, then bytes that are read like the JSON of their base64
 //
 // The mark distinguishes the others from the first. It is the self-described CBOR tag, which decoders
@@ -202,7 +200,6 @@ func decodeMarked(data []byte) (raw []byte, err error) {
 // DecodeJSON returns the value of a payload as JSON. isOld is as in [Decode].
 func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
 	text, isJSON, err := jsonIn(data)
-	text = gojson.Reveal(text)
 	switch {
 	case err != nil:
 		return nil, err

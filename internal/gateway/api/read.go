@@ -29,8 +29,6 @@ const (
 
 	// HeaderReads names the format that a client wants for the answers of runs. The default is plain.
 	HeaderReads = "X-Tandem-Reads"
-	// ReadsEarlier is its value in the requests that a node makes for another node of a release up to 0.6.
-	ReadsEarlier = "as-0.6"
 	// CodeNoPlain is the code of an answer that cannot be given as plain JSON.
 	CodeNoPlain = "no-plain-json"
 

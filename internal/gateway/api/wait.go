@@ -10,7 +10,6 @@ import (
 // A Wait is the request of a Go program for the end of a run.
 type Wait struct {
 	runapi.Sender
-	Run   identity.UUID
-	For   time.Duration // How long it waits at most.
-	Reads string        // As in [HeaderReads].
+	Run identity.UUID
+	For time.Duration // How long it waits at most.
 }

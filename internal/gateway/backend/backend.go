@@ -3,7 +3,6 @@
 package backend
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,7 +138,7 @@ func (t *try) do(ctx context.Context) (runapi.Answer, error) {
 
 // header returns the user, the format that it reads, the type, the key and the trace of the request.
 func (t *try) header(ctx context.Context) http.Header {
-	h := http.Header{web.HeaderFor: {t.User}, api.HeaderReads: {t.reads()}}
+	h := http.Header{web.HeaderFor: {t.User}, api.HeaderReads: {tagged.FormatPlain}}
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
 	if h["Traceparent"] != nil && h["Tracestate"] == nil {
 		h["Tracestate"] = nil // That of the process belongs to another trace.
@@ -158,14 +157,6 @@ func (t *try) header(ctx context.Context) http.Header {
 		h.Set("Idempotency-Key", key)
 	}
 	return h
-}
-
-// reads returns the format in which the sender wants results.
-func (t *try) reads() string {
-	if t.IsEarlier {
-		return api.ReadsEarlier
-	}
-	return tagged.FormatPlain
 }
 
 // key returns the idempotency key as a header can hold it. Plain keys stay as they are, so that other clients can repeat them.
@@ -193,7 +184,7 @@ func (t *try) isFor(by, actor, endpoint string) bool {
 
 // spec returns the work of the request, without its options.
 func (t *try) spec() job.Spec {
-	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, Format: cmp.Or(t.Format, tagged.FormatGo), NoInput: true}
+	spec := job.Spec{Endpoint: t.Endpoint, Arg: t.Arg, Format: tagged.FormatGo, NoInput: true}
 	if t.IsBytes { // They are no JSON, whatever they look like.
 		spec.Format = tagged.FormatPlain
 	}

@@ -96,7 +96,7 @@ func (t *try) failureOfRequest(p *web.Problem) *runapi.Failure {
 		f.Canceller = parseActor(cmp.Or(p.Canceller, t.Owner))
 	case kind == runapi.TooLarge:
 		spec := t.spec()
-		f.Size, f.Limit = spec.Size(), cmp.Or(int(p.Limit), limitIn(p.Detail))
+		f.Size, f.Limit = spec.Size(), int(p.Limit)
 	}
 	return f
 }

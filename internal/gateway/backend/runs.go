@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -43,16 +42,7 @@ func (t *try) start(ctx context.Context, spec job.Spec) (journal.Run, error) {
 	if t.local != nil {
 		return t.local.Queue(ctx, client.NewRun(t.Sender, t.Actor, t.Run, t.key(), spec))
 	}
-	run, err := t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
-	if !hasCode(err, api.CodeIDReused) && !hasCode(err, api.CodeKeyReused) {
-		return run, err
-	}
-	// A gateway of release 0.6.0 compares bytes, and the first request may be from that release, which has written 10.0 as 10.
-	if earlier := meaning.TrimFloats(spec.Arg); len(earlier) < len(spec.Arg) {
-		spec.Arg = earlier
-		return t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
-	}
-	return run, err
+	return t.gw.QueueAs(ctx, t.Actor, t.Run, spec)
 }
 
 // runSpec returns the work of the request with its options. It checks those, because a gateway's errors name headers.
@@ -91,7 +81,7 @@ func (t *try) awaitState(ctx context.Context) (api.RunState, error) {
 		return t.gw.Await(ctx, t.Run, t.Poll, false)
 	}
 	begun := time.Now()
-	state, err := t.local.Await(ctx, api.Wait{Sender: t.Sender, Run: t.Run, For: t.Poll, Reads: t.reads()})
+	state, err := t.local.Await(ctx, api.Wait{Sender: t.Sender, Run: t.Run, For: t.Poll})
 	if err != nil || state.ID == t.Run {
 		return state, err
 	}
@@ -173,8 +163,6 @@ func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
 	switch {
 	case err != nil:
 		return a, err
-	case queue.IsRefusedList(&list): // Only a gateway of release 0.6.0 passes that on.
-		return runapi.DenyOwner(t.Owner), nil
 	case mayLackRuns(&list):
 		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil
 	}
@@ -191,8 +179,7 @@ func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
 
 // mayLackRuns reports whether queued runs may be missing from list. A silent node hides none.
 func mayLackRuns(list *journal.RunList) bool {
-	isAboutNode := list.Silent != identity.NodeID{} || namesSilentNode(list.Doubt)
-	return list.Doubt != "" && !isAboutNode
+	return list.Doubt != "" && list.Silent == identity.NodeID{}
 }
 
 func plainRun(r *journal.Run) runapi.Run {

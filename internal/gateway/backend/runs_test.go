@@ -51,7 +51,6 @@ func TestList_isCompleteIfOnlyANodeIsSilent(t *testing.T) {
 		isComplete bool
 	}{
 		"the field":          {journal.RunList{Doubt: "other words", Silent: identity.NodeID{Name: "a", UUID: identity.New()}}, true},
-		"a gateway of 0.6.0": {journal.RunList{Doubt: "node a does not answer"}, true},
 		"a refusal at 0.6.0": {journal.RunList{Doubt: runapi.RefusedToMachine}, false},
 		"another doubt":      {journal.RunList{Doubt: "other words"}, false},
 	} {

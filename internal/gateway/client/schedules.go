@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/tandem-actors/tandem/internal/base/gojson"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
@@ -51,10 +49,6 @@ func (s Schedules) Put(ctx context.Context, name string, d *schedules.Definition
 	encoder.SetEscapeHTML(false) // The argument is stored as it arrives, and escapes would count against its limit.
 	if err = encoder.Encode(d); err == nil {
 		r.body = body.Bytes()
-		// A gateway would lose the hidden fraction of an argument that is only a number.
-		if tagged.IsFromGo(d.Format) && bytes.ContainsAny(d.Arg, "[{") {
-			r.body = gojson.Hide(r.body)
-		}
 		err = s.Client.call(ctx, r, &state)
 	}
 	return state, err

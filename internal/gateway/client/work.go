@@ -139,7 +139,7 @@ func (r *request) addOrder(spec *job.Spec) {
 func (c *Client) work(actor string, spec job.Spec) request {
 	r := request{
 		method: http.MethodPost, path: "/v1/actors/" + segment(actor) + "/" + segment(spec.Endpoint),
-		query: url.Values{}, header: http.Header{"Content-Type": {ContentType(web.JSON, spec.Format)}}, body: spec.SentArg(),
+		query: url.Values{}, header: http.Header{"Content-Type": {ContentType(web.JSON, spec.Format)}}, body: spec.Arg,
 	}
 	if spec.Program != nil {
 		r.body = bodyOf(&spec)

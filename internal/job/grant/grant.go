@@ -60,8 +60,6 @@ type Grant struct {
 	IsOwner bool
 	// Awaited is the work whose results the job may read, or nil.
 	Awaited *attempt.Awaited
-	// MayBeApp is false if its worker certainly serves no app of the Python package.
-	MayBeApp bool
 
 	table *Table
 	token string

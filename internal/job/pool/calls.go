@@ -119,7 +119,6 @@ func (s *settings) issueAfterToken(j *job) (url, token, problem string) {
 	}
 	j.grant.Awaited = j.tracker.attempt.Awaited
 	reader := &grant.Grant{Job: j.grant.Job, Pool: j.grant.Pool, Caller: j.grant.Caller, Awaited: j.grant.Awaited}
-	reader.MayBeApp = j.worker.hasCodeHash || s.PerKey
 	token = s.Grants.Issue(reader)
 	j.endAfter = func() {
 		reader.Revoke(false)

@@ -36,15 +36,3 @@ func TestHTTP_getsWholeFloatsOfGoAsIntegers(t *testing.T) {
 		t.Errorf("the server got %s, %v; want %s", got.Body, err, want)
 	}
 }
-
-func TestValueOf_hidesOnlyTheFractionsOfGo(t *testing.T) {
-	t.Parallel()
-	for format, want := range map[string]string{"": "[3.0]", tagged.FormatGo: "[3\t]"} {
-		w := &proc{cfg: new(settings)}
-		w.cfg.MaxMessage = defaultMaxMessage
-		got, err := w.valueOf(&worker.Frame{Kind: worker.KindResult, Value: []byte("[3.0]"), Format: format})
-		if err != nil || string(got.JSON) != want {
-			t.Errorf("a result in the format %q becomes %q, %v; want %q", format, got.JSON, err, want)
-		}
-	}
-}

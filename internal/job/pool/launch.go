@@ -184,7 +184,6 @@ func (p *Pool) acceptHello(w *proc, f *worker.Frame) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w.cfg.noteCodeHash(f.CodeHash)
-	w.hasCodeHash = f.CodeHash != ""
 	if w.cfg.serves == nil {
 		w.cfg.serves, w.cfg.schedules = f.Endpoints, f.Schedules
 		w.cfg.runPolicies, _ = declaredPolicies(f) // CheckHello has accepted them.

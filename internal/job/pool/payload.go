@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
@@ -97,7 +96,7 @@ func (w *proc) encode(v payload, format string) (text json.RawMessage, raw []byt
 	// JavaScript marks large numbers with the suffix E0. A worker that does not know this gets the digits alone.
 	if !w.has(worker.FeatureNumbers) {
 		v.JSON = v.JSON.Unmarked()
-		// Up to release 0.6, Go wrote a whole float as 10. A worker of that time may refuse 10.0 for an integer.
+		// The JSON library of a worker may refuse 10.0 for an integer, as Go's does.
 		if tagged.IsFromGo(format) && !w.has(worker.FeatureFloats) {
 			v.JSON = meaning.TrimFloats(v.JSON)
 		}
@@ -140,9 +139,6 @@ func (w *proc) valueOf(f *worker.Frame) (payload, error) {
 	text, err := value.TakeJSON(f.Value)
 	if err != nil {
 		return payload{}, &worker.BadFrame{Why: err.Error()}
-	}
-	if tagged.IsFromGo(f.Format) {
-		text = gojson.Hide(text)
 	}
 	return payload{JSON: text}, nil
 }

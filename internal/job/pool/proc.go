@@ -61,7 +61,6 @@ type proc struct {
 
 	// What follows is guarded by the pool's mu.
 	jobs         map[uint64]*job // Its jobs that have not ended.
-	hasCodeHash  bool            // Whether its hello had one.
 	hasHadJob    bool            // Whether it has had a job.
 	failure      error           // Why it is broken, or has ended by itself.
 	retireReason string          // Why it has retired, or "".

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
@@ -9,22 +8,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
-func TestStoredRequest_hasWholeFloatsOfGoOnlyForCurrentNodes(t *testing.T) {
+func TestRequestOf_hasTheWholeFloatsOfGo(t *testing.T) {
 	t.Parallel()
-	long := `"` + strings.Repeat("1.0 ", 100) + `"`
-	for _, c := range []struct{ format, arg, earlier string }{
-		{tagged.FormatGo, `3.0`, `3`},
-		{tagged.FormatGo, `{"1.0":[1.0,-0.0,2,1.05,10.0],"b":` + long + `,"c":7.0}`, `{"1.0":[1,-0,2,1.05,10],"b":` + long + `,"c":7}`},
-		{tagged.FormatGo, `[1.5]`, `[1.5]`},
-		{tagged.FormatPlain, `[3.0]`, `[3.0]`},
-	} {
-		add := (&Addition{Actor: "pool", Spec: job.Spec{Arg: []byte(c.arg), Format: c.format}}).Inline(t.Context())
-		var earlier struct{ Spec job.Spec }
-		if err := queue.Unmarshal(add.Waiting.Request, &earlier); err != nil || string(earlier.Spec.Arg) != c.earlier {
-			t.Errorf("a node of release 0.6 reads %s, %v; want %s", earlier.Spec.Arg, err, c.earlier)
-		}
-		if got, err := RequestOf(t.Context(), nil, &add.Waiting); err != nil || string(got.Spec.Arg) != c.arg {
-			t.Errorf("a current node reads %s, %v; want %s", got.Spec.Arg, err, c.arg)
+	const arg = `[1.0,2,10.0]`
+	cut := StoredRequest{Spec: job.Spec{Arg: []byte(`[1,2,10]`)}, Format: tagged.FormatGo, Fractions: []byte{2, 5}}
+	add := (&Addition{Actor: "pool", Spec: job.Spec{Arg: []byte(arg), Format: tagged.FormatGo}}).Inline(t.Context())
+	for form, request := range map[string][]byte{"whole": add.Waiting.Request, "cut": queue.Marshal(cut)} {
+		if got, err := RequestOf(t.Context(), nil, &queue.Waiting{Request: request}); err != nil || string(got.Spec.Arg) != arg {
+			t.Errorf("the %s form gives %s, %v; want %s", form, got.Spec.Arg, err, arg)
 		}
 	}
 	for _, places := range []string{"\x02", "\x80"} {

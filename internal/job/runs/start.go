@@ -115,7 +115,7 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 // the request again without them, and only an exact repeat then finds the run.
 func (s Starter) askManager(ctx context.Context, manager *cluster.Portal, request StartRequest, call func(context.Context, StartRequest) error) error {
 	me, _ := cluster.Self(ctx)
-	ctx, request.Spec.Arg = work.WithFormat(ctx, request.Spec.Format), request.Spec.SentArg()
+	ctx = work.WithFormat(ctx, request.Spec.Format)
 	// Each call needs an id of its own, because me.UUID is that of the run.
 	err := call(s.Node.Internal(door.Key{}).As(ctx, me.Name, identity.New()), request)
 	remote, isRemote := errors.AsType[*cluster.RemoteError](err)

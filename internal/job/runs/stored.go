@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	valuemeaning "github.com/tandem-actors/tandem/internal/codec/meaning"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
@@ -30,7 +29,7 @@ type StoredRequest struct {
 	Origin string       `cbor:",omitempty"` // See package grant.
 	Entity string       `cbor:",omitempty"` // The address of its entity, if that differs from the name in its record.
 	Format string       `cbor:",omitempty"` // That of Spec, whose encoding lacks it.
-	// Fractions has what the stored argument lacks; see [valuemeaning.CutFractions].
+	// Fractions has what the stored argument lacks; see [valuemeaning.WithFractions].
 	Fractions []byte `cbor:",omitempty"`
 }
 
@@ -79,9 +78,6 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 		request.Entity = r.Actor
 	}
 	request.Spec.AfterList = nil // The dispatcher stores that once for all runs.
-	if tagged.IsFromGo(request.Format) {
-		request.Spec.Arg, request.Fractions = valuemeaning.CutFractions(request.Spec.Arg)
-	}
 	data := queue.Marshal(request)
 	// Checked says that the run was validated against a live actor, which Pool describes. Wanted returns the endpoint
 	// that the actor must declare, and Plan the scheduling options, such as retries and delays.

@@ -99,13 +99,6 @@ type Request struct {
 
 	NewRuns []NewRun `cbor:",omitempty"` // For QueueAll, in place of Run, Arg, Command and Options.
 
-	// Format is that of Arg, or empty for the usual one of Go; see package tagged. Nodes of release 0.6 refuse unknown fields,
-	// so between nodes it travels with the call.
-	Format string `cbor:"-"`
-
-	// IsEarlier says that the request is from a node of a release up to 0.6, which gets results as that release wrote them.
-	IsEarlier bool `cbor:"-"`
-
 	// These are for ReadAfter.
 	Awaited *attempt.Awaited `cbor:",omitempty"`
 	Part    string           `cbor:",omitempty"`

@@ -132,7 +132,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 
 // lateJSON converts the result of a Go endpoint, and returns nil if it has no JSON.
 func lateJSON(payload []byte) value.JSON {
-	converted, err := value.Defer(payload, func() bool { return false }).StoredJSON()
+	converted, err := value.Defer(payload, func() bool { return false }).JSON()
 	if err != nil {
 		return nil
 	}

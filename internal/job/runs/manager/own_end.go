@@ -49,5 +49,5 @@ func storedJSON(result value.Data) (value.JSON, error) {
 	if err != nil {
 		return nil, err
 	}
-	return value.Defer(sent, isOld).StoredJSON()
+	return value.Defer(sent, isOld).JSON()
 }

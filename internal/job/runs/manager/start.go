@@ -23,7 +23,7 @@ import (
 // It also waits briefly until the registrars list the run. Their list decides when a batch is over and where its cancel
 // goes, so a run of a batch that they have not confirmed is returned in the state unknown.
 func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
-	s.Spec.Receive(work.ReceivedFormat(ctx))
+	s.Spec.Format = work.ReceivedFormat(ctx)
 	if err := grant.CheckCaller(ctx, m.node); err != nil {
 		return journal.Run{}, err
 	}

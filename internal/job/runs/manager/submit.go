@@ -16,7 +16,7 @@ import (
 
 // submit checks a run against a live actor, and adds it to the queue in the name of the caller.
 func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.Run, err error) {
-	s.Spec.Receive(work.ReceivedFormat(ctx))
+	s.Spec.Format = work.ReceivedFormat(ctx)
 	if err := runs.CheckSpec(&s.Spec); err != nil {
 		return run, err
 	}

@@ -113,7 +113,7 @@ func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	// A program has an exit status instead of a result.
 	if a.err == nil && spec.Program == nil {
 		var result value.JSON
-		if result, a.err = ended.StoredJSON(); a.err == nil {
+		if result, a.err = ended.JSON(); a.err == nil {
 			a.end.Result = result.OrNull()
 		}
 		a.hasResult = true
