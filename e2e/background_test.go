@@ -110,7 +110,7 @@ func (c shellCluster) testTree() {
 func (c shellCluster) testCall() {
 	way := "" // The token of the job.
 	if address, ok := strings.CutPrefix(c.env[0], "TANDEM_JOIN="); ok {
-		way = "--join=" + address
+		way = "--nats=" + address
 	}
 	for _, kill := range []string{"--kill=true", "--kill=false"} {
 		label := identity.New().String()

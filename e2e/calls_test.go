@@ -67,7 +67,7 @@ func TestLongCalls_workOnAJoinedMachine(t *testing.T) {
 	job.prints(1, `begun`)
 	machine.signal(syscall.SIGTERM)
 	testkit.Eventually(t, "the machine takes no more jobs", func() bool {
-		out, _, _ := a.run("registrar", "list")
+		out, _, _ := a.run("actors")
 		return strings.Contains(out, "NAME") && !strings.Contains(out, "\nwho ")
 	})
 	succeed(t, os.WriteFile(filepath.Join(a.dir, "go"), nil, 0o600))

@@ -209,7 +209,7 @@ func TestLinks_beginWithTheURLOfTheOperator(t *testing.T) {
 
 func TestLinks_refuseAURLThatCannotWork(t *testing.T) {
 	t.Parallel()
-	for _, command := range [][]string{{"registrar", "serve"}, {"server", "--state-dir", t.TempDir()}} {
+	for _, command := range [][]string{{"registrar", "start"}, {"server", "--state-dir", t.TempDir()}} {
 		_, errOut, code := run(t, []string{"TANDEM_DASHBOARD_URL=https://ann:secret@example.com"}, "tandem", command...)
 		if code != 2 || !strings.Contains(errOut, "$TANDEM_DASHBOARD_URL: every link would show") || strings.Contains(errOut, "secret") {
 			t.Errorf("%q exits with %d: %s", command, code, errOut)

@@ -159,7 +159,7 @@ func TestLongMachines_threeCommandsMakeACluster(t *testing.T) {
 	c.exits(0, `current cluster is a\.example`, "login a.example --token "+loginToken)
 	machine.prints(1, `"joined the cluster"`)
 	c.runsAndCancels("b")
-	c.exits(0, `\nsh +b `, "registrar list")
+	c.exits(0, `\nsh +b `, "actors")
 
 	packets := stopCapture()
 	if !bytes.Contains(packets, []byte(`INFO {`)) || !bytes.Contains(packets, []byte("a.example")) { // NATS and TLS begin in clear.
@@ -226,7 +226,7 @@ func TestLongMachines_outlastTheFirstOfThreeServers(t *testing.T) {
 	second.prints(1, `needs both until a third`)
 	c.tandem(further).prints(1, `^Tandem server c`)
 	askUntil(t, "three servers that are well, without a restart of the first", func() bool {
-		check := a.tandem("registrar check --strict")
+		check := a.tandem("check --strict")
 		members := a.tandem("registrar members -o name")
 		return check.wait() == 0 && members.wait() == 0 && len(members.printed()) == 3
 	})

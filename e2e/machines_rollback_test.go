@@ -112,7 +112,7 @@ func TestLongUpdate_goingBackLeavesNoRunUnknown(t *testing.T) {
 			queue := func(args string) string {
 				return r.laptop.tandem("exec --queue gate "+args).prints(1, `^[0-9a-f-]{36}$`)[0]
 			}
-			r.laptop.awaitSuccess(commandOf(bin), "registrar find gate")
+			r.laptop.awaitSuccess(commandOf(bin), "actors gate")
 			r.write("go", "")
 			ended := queue("-- ended")
 			r.laptop.exits(0, ``, "wait "+ended)

@@ -36,7 +36,7 @@ func TestLongUpdate_ofThreeServersMovesToTheSecret(t *testing.T) {
 		t.Helper()
 		running[i] = servers[i].command(env, filepath.Join(bin, "tandem"), append([]string{"server"}, args...)...)
 		running[i].prints(1, `^Tandem server `)
-		laptop.awaitSuccess(newTandem, "registrar check")
+		laptop.awaitSuccess(newTandem, "check")
 	}
 	for i := range servers {
 		running[i].stop(syscall.SIGTERM)
@@ -73,7 +73,7 @@ func TestLongSecret_serversUnderOneNameFoundOneCluster(t *testing.T) {
 	wrong := laptop.command([]string{"TANDEM_SECRET=" + rand.Text()}, filepath.Join(bin, "tandem"), "login", "10.77.0.2")
 	wrong.prints(1, `it has another secret`)
 	laptop.tandem("login 10.77.0.2 --secret-file", file).prints(1, `current cluster`)
-	laptop.awaitSuccess(commandOf(bin), "registrar check")
+	laptop.awaitSuccess(commandOf(bin), "check")
 	laptop.awaitSuccess(commandOf(bin), "servers", " a-", " b-", " c-")
 	laptop.awaitSuccess(commandOf(bin), "exec --queue echo")
 }

@@ -36,8 +36,8 @@ func TestLocal_isFoundWithoutVariables(t *testing.T) {
 	local.prints(1, `find the cluster by themselves`)
 	l.expect(0, `^\[a b\]$`, "exec", "say", "--", "a b")
 	l.expect(3, `this was the local cluster`, "exec", "nobody")
-	l.start("run", "--pool", "more=true").prints(1, `"actor registered"`)
-	l.expect(0, `more`, "registrar", "list")
+	l.start("start", "--pool", "more=true").prints(1, `"actor registered"`)
+	l.expect(0, `more`, "actors")
 	local.stop(syscall.SIGKILL)
 	l.expect(5, `no local cluster runs`, "ps", "--use", "local")
 }
@@ -86,7 +86,7 @@ func TestServer_letsInAMachineAndAPerson(t *testing.T) {
 	if out := c.expect(0, `PATH=`, "exec", "env"); strings.Contains(out, join[3]) {
 		t.Error("a job has inherited the join token")
 	}
-	c.expect(0, `\nenv `, "registrar", "list")
+	c.expect(0, `\nenv `, "actors")
 	a.expect(0, `alice +call,observe +valid`, "token", "list")
 	a.expect(0, `^ID `, "ps") // The server has logged its own user in.
 
@@ -106,11 +106,11 @@ func TestMachines_areListedDrainedAndRemovedFromALaptop(t *testing.T) {
 	machine := gpu.start(join...)
 	machine.prints(1, `"joined the cluster"`)
 	laptop.await(`(?m)^a-server +up +server .*\ngpu +up +own +\S+ +\d\S+ +now +sh$`, "machines")
-	laptop.expect(2, `only server that is up`, "machines", "drain", "a")
+	laptop.expect(2, `only server that is up`, "drain", "a")
 	laptop.expect(2, `a-server is a server`, "machines", "remove", "a")
 	laptop.expect(3, `no machine is called "cpu"`, "machines", "remove", "gpu", "cpu")
 
-	laptop.expect(0, `\ngpu `, "machines", "drain", "gpu")
+	laptop.expect(0, `\ngpu `, "drain", "gpu")
 	if code := machine.wait(); code != 0 {
 		t.Errorf("the drained machine exits with %d", code)
 	}
@@ -131,7 +131,7 @@ func TestMachines_areListedDrainedAndRemovedFromALaptop(t *testing.T) {
 	}
 	gpu.expect(7, `this machine was removed`, join...)
 	a.withHome().expect(7, `gpu was removed .* needs a new token`, join...)
-	laptop.expect(0, `^a-server\n$`, "machines", "list", "-o", "name")
+	laptop.expect(0, `^a-server\n$`, "machines", "-o", "name")
 	gpu.start(strings.Fields(laptop.expect(0, ``, "token", "join"))[1:]...).prints(1, `"joined the cluster"`)
 
 	login := strings.Fields(laptop.expect(0, `^td login `, "token", "login", "bob"))[1:]

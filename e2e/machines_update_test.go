@@ -32,7 +32,7 @@ func startServers(tandem releaseCommand, servers []*computer, laptop *computer) 
 		running = append(running, tandem(s, further))
 		running[len(running)-1].prints(1, `^Tandem server `)
 	}
-	laptop.awaitSuccess(tandem, "registrar check")
+	laptop.awaitSuccess(tandem, "check")
 	return running, join
 }
 
@@ -50,7 +50,7 @@ func (c *computer) awaitSuccess(tandem releaseCommand, line string, texts ...str
 // queueAtGate queues jobs for gatePool, and returns the id of their batch. files has the directory of that pool.
 func (c *computer) queueAtGate(tandem releaseCommand, files *queueCluster, jobs []string) string {
 	c.lab.Helper()
-	c.awaitSuccess(tandem, "registrar find gate")
+	c.awaitSuccess(tandem, "actors gate")
 	files.write("list", strings.Join(jobs, "\n"))
 	p := tandem(c, "exec -d gate --each", files.path("list"))
 	if code := p.wait(); code != 0 {
@@ -99,7 +99,7 @@ func TestLongUpdate_ofThreeServersRunsEachAcceptedRunOnce(t *testing.T) {
 			t.Errorf("the server %s exits with %d", s.name, code)
 		}
 		newTandem(s, "server").prints(1, `^Tandem server `)
-		laptop.awaitSuccess(newTandem, "registrar check")
+		laptop.awaitSuccess(newTandem, "check")
 		files.awaitBegun(len(files.logbook()) + 30)
 	}
 	files.write("stop", "")
@@ -158,5 +158,5 @@ func TestLongUpdate_needsNoNewTokenOrLogin(t *testing.T) {
 	works(oldTandem, "late")
 	laptop.exits(0, `REMOVED`, "machines remove early late")
 	first.prints(1, `this machine was removed`)
-	laptop.exits(3, `late`, "registrar find late")
+	laptop.exits(3, `late`, "actors late")
 }

@@ -49,8 +49,8 @@ func TestMistakes_inTyping(t *testing.T) {
 		{"stop 3f2a91c4", 2, `mean td cancel`},
 		{"submit echo", 2, `mean td exec`},
 		{"node list", 2, `mean td nodes`},
-		{"run echo", 2, `td exec NAME`},
-		{"serve", 2, `td start images:app.*td server`},
+		{"run echo", 2, `td exec or td start`},
+		{"serve", 2, `td server or td start`},
 		{"server app.py", 2, `td start MODULE:APP`},
 		{"exec", 2, `missing ACTOR`},
 		{"exec gzip -9", 2, `put -- before`},
@@ -85,7 +85,7 @@ func TestMistakes_withoutACluster(t *testing.T) {
 		{"start app.py", 5, `no cluster is named.*td local`},
 		{"token join", 3, `on the machine of a server`},
 		{"join", 2, `td token join`},
-		{"ps --join 127.0.0.1:8400", 5, `no cluster answers at.*td login`},
+		{"ps --nats 127.0.0.1:8400", 5, `no cluster answers at.*td login`},
 		{"ps --gateway http://127.0.0.1:1", 5, `check that the cluster runs`},
 	}, "unshare", "-rn", "sh", "-c", `ip link set lo up && exec "$@"`, "sh")
 }

@@ -5,6 +5,7 @@ package e2e_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -33,17 +34,27 @@ func TestNames_linksAreTheProgramsNodeAndRegistrar(t *testing.T) {
 	}
 }
 
-func TestNames_earlierAndNewOnesDoTheSame(t *testing.T) {
+func TestNames_ofNodeAndRegistrarDoWhatThoseOfTandemDo(t *testing.T) {
 	t.Parallel()
 	l := newLoneTandem(t, "").withHome()
-	nats := l.start("local", "--nodes=1").prints(1, `export TANDEM_CLUSTER=(\S+)`)[1]
+	local := l.start("local", "--nodes=1")
+	nats := local.prints(1, `export TANDEM_CLUSTER=(\S+)`)[1]
+	env := append([]string{local.prints(1, `export (REGISTRAR_ADDR=\S+)`)[1]}, l.env...)
 	id := l.await(`"name":"echo","uuid":"([^"]+)"`, "actors", "echo", "-o", "jsonl")[1]
 	file, keys := filepath.Join(l.dir, "backup"), filepath.Join(l.dir, "keys")
 	l.expect(0, `USES`, "keys", "new", keys)
+	// other runs a command of the program node or registrar.
+	other := func(code int, want, command string) {
+		t.Helper()
+		args := strings.Fields(command)
+		if out, errOut, got := run(t, env, args[0], args[1:]...); got != code || !regexp.MustCompile(want).MatchString(out+errOut) {
+			t.Errorf("%s exits with %d, want %d and %s: %s%s", command, got, code, want, out, errOut)
+		}
+	}
 	for _, c := range []struct {
-		old, now string
-		code     int
-		want     string
+		other, own string
+		code       int
+		want       string
 	}{
 		{"registrar list", "actors", 0, `\nsearcher `},
 		{"registrar ls echo", "actors echo", 0, `\necho `},
@@ -60,31 +71,33 @@ func TestNames_earlierAndNewOnesDoTheSame(t *testing.T) {
 		{"registrar database hold", "database hold", 2, `--database`},
 		{"registrar keys show " + keys, "keys show " + keys, 0, `USES`},
 		{"registrar version", "version", 0, `\d\.\d`},
-		{"ps -q --join " + nats, "ps -o name --nats " + nats, 0, `^(jobs may be missing.*\n)?$`},
-		{"serve a.py --workers 0", "start a.py --workers 0", 2, `out of range`},
+		{"node ps -q --join " + nats, "ps -o name --nats " + nats, 0, `^(jobs may be missing.*\n)?$`},
 	} {
-		l.expect(c.code, c.want, strings.Fields(c.old)...)
-		l.expect(c.code, c.want, strings.Fields(c.now)...)
+		other(c.code, c.want, c.other)
+		l.expect(c.code, c.want, strings.Fields(c.own)...)
 	}
-	for _, args := range [][]string{{"node", "run", "--nats="}, {"registrar", "serve", "--peers=a"}} {
-		if _, got, _ := run(t, l.env, args[0], args[1:]...); !strings.HasPrefix(got, "error: --join") {
+	for _, args := range [][]string{{"node", "run", "--join="}, {"node", "start", "--nats="}, {"registrar", "serve", "--join=a"}, {"registrar", "start", "--peers=a"}} {
+		flag, _, _ := strings.Cut(args[2], "=")
+		if _, got, _ := run(t, l.env, args[0], args[1:]...); !strings.HasPrefix(got, "error: "+flag) {
 			t.Errorf("%v prints %q", args, got)
 		}
 	}
-	for _, command := range []string{"registrar keys", "keys rotate --step"} {
-		for _, step := range [][2]string{{"add", "td keys rotate --step use"}, {"use", "td keys rotate --step drop"}, {"drop", "no longer accept"}} {
-			l.expect(0, step[1], append(strings.Fields(command), step[0], keys)...)
+	steps := [][2]string{{"add", "keys rotate --step use"}, {"use", "keys rotate --step drop"}, {"drop", "no longer accept"}}
+	for _, command := range []string{"registrar keys", "registrar keys rotate --step"} {
+		for _, step := range steps {
+			other(0, step[1], command+" "+step[0]+" "+keys)
 		}
 	}
-	l.start("registrar", "watch").prints(1, `echo`)
-	l.start("watch").prints(1, `echo`)
-	for _, command := range []string{"serve", "start"} {
-		l.start("registrar", command, "--http=127.0.0.1:0", "--gossip=127.0.0.1:0", "--nats-listen=127.0.0.1:0", "--state-dir", t.TempDir()).prints(1, `http://`)
+	for _, step := range steps {
+		l.expect(0, step[1], "keys", "rotate", "--step", step[0], keys)
 	}
-	for begin, drain := range map[string]string{"run": "registrar drain --node", "start": "drain", "start --nats " + nats: "drain"} {
+	start(t, env, "registrar", "watch").prints(1, `echo`)
+	l.start("watch").prints(1, `echo`)
+	l.start("registrar", "start", "--http=127.0.0.1:0", "--gossip=127.0.0.1:0", "--nats-listen=127.0.0.1:0", "--state-dir", t.TempDir()).prints(1, `http://`)
+	for _, begin := range []string{"start", "start --nats " + nats} {
 		node := l.start(strings.Fields(begin + " --name more --pool more=true")...)
 		node.prints(1, `"actor registered"`)
-		l.expect(0, `\nmore `, strings.Fields(drain+" more")...)
+		l.expect(0, `\nmore `, "drain", "more")
 		if code := node.wait(); code != 0 {
 			t.Errorf("after a drain, %s exits with %d", begin, code)
 		}

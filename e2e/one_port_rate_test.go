@@ -18,7 +18,7 @@ import (
 // isDirectTo reports whether the node of the server c has a direct connection to that of machine.
 func (c *computer) isDirectTo(machine *computer) bool {
 	c.lab.Helper()
-	return regexp.MustCompile(`(?m)^` + machine.name + ` .* ` + c.name + `-server$`).MatchString(c.exits(0, ``, "registrar nodes -o wide"))
+	return regexp.MustCompile(`(?m)^` + machine.name + ` .* ` + c.name + `-server$`).MatchString(c.exits(0, ``, "nodes -o wide"))
 }
 
 func TestLongMachines_connectDirectlyThroughOnePort(t *testing.T) {

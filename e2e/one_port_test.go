@@ -65,7 +65,7 @@ func TestServer_takesACertificateOfItsOperator_andATokenProvesItsOwn(t *testing.
 
 	b.env = append(b.env, "TANDEM_TOKEN="+login[2])
 	b.expect(0, `^$`, "exec", "true", "--gateway", api)
-	if out, errOut, code := b.run("registrar", "check", "--registrar", api); code == 0 || !strings.Contains(out, "certificate expires at") {
+	if out, errOut, code := b.run("check", "--registrar", api); code == 0 || !strings.Contains(out, "certificate expires at") {
 		t.Errorf("the check exits with %d, and prints %q and %q", code, out, errOut)
 	}
 	b.env = append(b.env, "TANDEM_TOKEN="+login[2][:len(login[2])-26]+strings.Repeat("A", 26)) // It has the pin of another cluster.
@@ -130,7 +130,7 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 	}
 	awaitThree := func() {
 		askUntil(t, "three servers that are well", func() bool {
-			check, members := servers[0].tandem("registrar check --strict"), servers[0].tandem("registrar members -o name")
+			check, members := servers[0].tandem("check --strict"), servers[0].tandem("registrar members -o name")
 			return check.wait() == 0 && members.wait() == 0 && len(members.printed()) == 3
 		})
 	}
@@ -158,7 +158,7 @@ func TestLongMachines_outlastEachServerBehindOnePort(t *testing.T) {
 	machine := tandem(worker, "join https://example.com --token "+join, shellFlag)
 	machine.prints(1, `"joined the cluster".*wss://example\.com:443`)
 	succeeds("login https://example.com --token " + admin)
-	succeeds("registrar nodes")
+	succeeds("nodes")
 	// These clients use no login, and know only the bare address.
 	clients := laptop.startRuns(worker.home, trust[0], "NODE_EXTRA_CA_CERTS="+authority, "TANDEM_GATEWAY=https://example.com", "TANDEM_TOKEN="+admin)
 

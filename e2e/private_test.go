@@ -229,7 +229,7 @@ func (s *privateSite) startRegistrar() {
 	keys := s.makeKeys()
 	api, nats := testkit.FreeAddr(s.T), testkit.FreeAddr(s.T)
 	s.spawn("registrar", regexp.QuoteMeta(api), nil, s.td("registrar", "start", keys, "--http", api, "--nats-listen", nats, "--gossip", anyPort, "--ring", anyPort)...)
-	url := s.spawn("node", `"msg":"http","url":"((\w+)://[^"]+)"`, nil, s.td("start", keys, "--join", "nats://"+nats, "--http", anyPort, s.pools())...)
+	url := s.spawn("node", `"msg":"http","url":"((\w+)://[^"]+)"`, nil, s.td("start", keys, "--nats", "nats://"+nats, "--http", anyPort, s.pools())...)
 	s.registrar, s.gateway = url[2]+"://"+api, url[1]
 }
 

@@ -34,7 +34,7 @@ type refusedJob struct {
 }
 
 var refusedJobs = []refusedJob{
-	{"no_actor", "ghost", "run", "", "actor-not-found", 404, 3, "registrar list"},
+	{"no_actor", "ghost", "run", "", "actor-not-found", 404, 3, "tandem actors"},
 	{"no_endpoint", "idle", "typo", "", "endpoint-not-found", 404, 3, "/ENDPOINT"},
 	{"no_endpoint_while_busy", "held", "typo", "", "endpoint-not-found", 404, 3, "/ENDPOINT"},
 	{"no_function_while_busy", "held", "typo", `{"n":1}`, "endpoint-not-found", 404, 3, "/ENDPOINT"},

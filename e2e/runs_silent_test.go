@@ -84,7 +84,7 @@ func TestLongRuns_onASilentNodeAreNotOver(t *testing.T) {
 	}
 	s.exits(cli.Unreachable, "does not answer", "attach", ids[0], "--no-follow")
 	s.exits(cli.OK, "unknown", "explain", ids[0])
-	const notice = `node work is silent: .* will be settled by .*(registrar declare-dead --node|tandem evict --dead) [0-9a-f-]{36} `
+	const notice = `node work is silent: .* will be settled by .*tandem evict --dead [0-9a-f-]{36} `
 	waiting.prints(1, notice)
 	for _, args := range [][]string{{"queue"}, {"runs"}, {"batch", s.batch}, {"explain", ids[0]}, {"explain", s.batch}} {
 		askUntil(t, args[0]+" names the node, the time and the command", func() bool {

@@ -36,7 +36,7 @@ func TestLongServe_runsAnAppForACallerThatHasOnlyLoggedIn(t *testing.T) {
 
 	server := a.tandem("server")
 	joinToken := server.prints(1, `^  tandem join \S+ --token (\S+)$`)[1]
-	serve := b.command(env, filepath.Join(bin, "tandem"), "serve", "images:app", "--python", python, "--join", "a.example", "--token", joinToken)
+	serve := b.command(env, filepath.Join(bin, "tandem"), "start", "images:app", "--python", python, "--join", "a.example", "--token", joinToken)
 	c.exits(0, `current cluster`, "login a.example --token "+server.prints(1, `^  tandem login \S+ --token (\S+)$`)[1])
 	serve.prints(1, `"serving apps"`)
 	const answer = `^got Photo\(data=b'ab', title=None, parts=\[\]\) from `

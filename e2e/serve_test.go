@@ -39,21 +39,21 @@ func TestServe_findsTheClusterOfItsMachine(t *testing.T) {
 	a := newLoneTandem(t, "").withHome()
 	b := a.withHome()
 	app := func(pool string) string { return writeApp(t, a.dir, pool, "1", "") }
-	b.expect(5, `has joined none\n  hint: .*td local.*td token join`, "serve", fakePython, app("none"))
+	b.expect(5, `has joined none\n  hint: .*td local.*td token join`, "start", fakePython, app("none"))
 
 	server := a.start(append([]string{"server"}, freePorts...)...)
 	join := strings.Fields(server.prints(1, `^  td (join \S+ --token \S+)$`)[1])
 	first := []*program{
-		a.start("serve", fakePython, app("at-server")),
-		b.start("serve", fakePython, app("one"), "--join", join[1], "--token", join[3]),
-		b.start("serve", fakePython, app("two"), "--join", join[1], "--token", join[3]),
+		a.start("start", fakePython, app("at-server")),
+		b.start("start", fakePython, app("one"), "--join", join[1], "--token", join[3]),
+		b.start("start", fakePython, app("two"), "--join", join[1], "--token", join[3]),
 	}
 	for _, p := range first {
 		p.prints(1, `"serving apps"`)
 	}
 	b.start("join", fakePython, "--app", app("joined")).prints(1, `"joined the cluster"`)
-	b.start("serve", fakePython, app("later"), "--workers=2", "--concurrency=3").prints(1, `"serving apps"`)
-	a.expect(0, `(?s)\nat-server .*\njoined .*\nlater .*\none .*\ntwo `, "registrar", "list")
+	b.start("start", fakePython, app("later"), "--workers=2", "--concurrency=3").prints(1, `"serving apps"`)
+	a.expect(0, `(?s)\nat-server .*\njoined .*\nlater .*\none .*\ntwo `, "actors")
 	a.expect(0, `^"?3"?\n$`, "exec", "later/getenv", "--json", `{"name":"TANDEM_WORKER_CONCURRENCY"}`)
 }
 
@@ -96,7 +96,7 @@ func TestServe_bringsToolsToTheGatewayOfAnotherNode(t *testing.T) {
 	lists("near:0 taken:own ")
 
 	app := writeApp(t, l.dir, "app", "1", "", "env", "taken")
-	serve := l.start("serve", fakePython, app, hidden)
+	serve := l.start("start", fakePython, app, hidden)
 	lists("env:1 near:0 taken:own ")
 	answers(`{"name":"`+appVar+`"}`, "1")
 	answers(`{"name":1}`, "the arguments do not fit")
@@ -126,6 +126,6 @@ func TestServe_bringsToolsToTheGatewayOfAnotherNode(t *testing.T) {
 	lists("near:0 taken:own ")
 	testkit.Receive(t, "a notification", changed)
 
-	l.start("serve", fakePython, writeApp(t, l.dir, "app", "3", "", "env"))
+	l.start("start", fakePython, writeApp(t, l.dir, "app", "3", "", "env"))
 	answers(`{"name":"`+appVar+`"}`, "3") // The call waits for the restart.
 }

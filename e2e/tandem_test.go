@@ -75,7 +75,7 @@ func (l *loneTandem) startLocal() (local *program, ways []string) {
 	join := local.prints(1, `export TANDEM_CLUSTER=(\S+)`)[1]
 	l.env = []string{"TANDEM_CLUSTER=" + join, local.prints(1, `export (REGISTRAR_ADDR=\S+)`)[1]}
 	local.prints(1, `actor registered  sh`)
-	return local, []string{"--join=" + join, "--gateway=" + local.prints(1, `export TANDEM_GATEWAY=(\S+)`)[1]}
+	return local, []string{"--nats=" + join, "--gateway=" + local.prints(1, `export TANDEM_GATEWAY=(\S+)`)[1]}
 }
 
 const shellPool = "pools: {sh: {command: [sh, -c], protocol: lines, workers: 1}}"
@@ -86,7 +86,7 @@ func TestTandem_worksAloneUnderAnyName(t *testing.T) {
 	local, ways := l.startLocal()
 	local.prints(1, `/td actors +#`)
 	local.prints(1, `/td exec sh +#`)
-	l.expect(0, `\nsh `, "registrar", "list")
+	l.expect(0, `\nsh `, "actors")
 	for _, way := range ways {
 		l.expect(3, `with: td actors\n`, "exec", way, "nothing")
 		l.expect(0, `^tandem cancel\n$`, "exec", way, "sh", "--", "echo tandem cancel")
@@ -114,14 +114,14 @@ func TestLongTandem_showsWhatRunsAndWaits(t *testing.T) {
 	job := l.await(`(?m)^(\w{8}) +job +sh +bob .* waiting `, "ps")[1]
 	queued := l.expect(0, "", "exec", "--queue", "--as=cy", "sh", "--", "true")
 	testkit.Eventually(t, "lists without a doubt, which a registrar has just after its start", func() bool {
-		_, doubt, _ := l.run("ps", "-q")
+		_, doubt, _ := l.run("ps", "-o", "name")
 		return doubt == ""
 	})
 	short := func(id string) string { return id[len(id)-8:] }
 	for _, way := range ways {
 		l.await(`^ID .*\n`+short(first)+` +run +sh +ann +node-1 .* running .*\n`+job+` .* waiting .*\n`+short(queued)+` +run +sh +cy .* queued .*\n$`, "ps", way)
-		l.expect(0, "^"+queued+"\n$", "ps", way, "-q", "--by=cy")
-		l.expect(0, "^"+first+"\nthere are more than these 1;", "ps", way, "-q", "--limit=1")
+		l.expect(0, "^"+queued+"\n$", "ps", way, "-o", "name", "--by=cy")
+		l.expect(0, "^"+first+"\nthere are more than these 1;", "ps", way, "-o", "name", "--limit=1")
 		l.await(`^1\n2\n3\n$`, "logs", way, first)
 		l.expect(0, `^3\n$`, "logs", way, "-n", "1", short(first))
 		l.expect(0, `^failed\n$`, "logs", way, "-f", failed)
@@ -150,7 +150,7 @@ func TestLongTandem_showsWhatRunsAndWaits(t *testing.T) {
 
 func TestTandem_completesNothingWithoutACluster(t *testing.T) {
 	t.Parallel()
-	for _, way := range []string{"--join=nats://", "--gateway=http://"} {
+	for _, way := range []string{"--nats=nats://", "--gateway=http://"} {
 		out, errOut, code := run(t, nil, "tandem", "__complete", "cancel", way+testkit.FreeAddr(t), "")
 		if lines := slices.Collect(strings.Lines(errOut)); code != 0 || !strings.HasPrefix(out, ":") || len(lines) != 1 { // Cobra prints one line.
 			t.Errorf("with %s, completion exits %d and prints %q and %q", way, code, out, errOut)

@@ -15,6 +15,6 @@ for i in $(seq 0 $((registrars - 1))); do
     "securityContext": {"runAsUser": 65532, "fsGroup": 65532},
     "volumes": [{"name": "state", "persistentVolumeClaim": {"claimName": "state-tandem-registrar-'"$i"'"}}],
     "containers": [{"name": "restore-'"$i"'", "volumeMounts": [{"name": "state", "mountPath": "/state"}]}]}}' \
-    -- tandem registrar restore - --state-dir /state --replace <"$backup"
+    -- tandem restore - --state-dir /state --replace <"$backup"
 done
 kubectl scale statefulset tandem-registrar --replicas="$registrars"

@@ -42,10 +42,10 @@ class System(system.Base):
         Path("pools.yaml").write_text(json.dumps({"pools": pools}))
         workers = ["--config", "pools.yaml", "--app", "on_tandem_app:app"]
         if self.options[0] in ("plain", "disk", "postgres"):
-            self.spawn([TANDEM, "registrar", "serve", *self.start_store()], 4222)
+            self.spawn([TANDEM, "registrar", "start", *self.start_store()], 4222)
             gateway = ["--http", os.environ.setdefault("TANDEM_GATEWAY", "127.0.0.1:8080")]
             for flags in [workers, gateway] if self.variant == "plain-hop" else [workers + gateway]:
-                self.spawn([TANDEM, "run", *flags])
+                self.spawn([TANDEM, "start", *flags])
         elif self.variant == "hop":
             self.spawn([TANDEM, "server", "--advertise", "127.0.0.1"])
             system.until(self.log_in)

@@ -19,7 +19,7 @@ import on_tandem_go
 class System(on_tandem_go.System):
     def start(self) -> None:
         store = ["--state-dir", "state"] if "disk" in self.options else ["--database", self.start_database()]
-        self.spawn([on_tandem.TANDEM, "registrar", "serve", *store], 4222)
+        self.spawn([on_tandem.TANDEM, "registrar", "start", *store], 4222)
         os.environ["TANDEM_CLUSTER"] = "nats://127.0.0.1:4222"
         self.spawn(["env", "TANDEM_NAME=worker", on_tandem_go.PROGRAM, "serve", *self.options])
         self.spawn(["env", "TANDEM_NAME=client", on_tandem_go.PROGRAM, "queue"], go_client.PORT)

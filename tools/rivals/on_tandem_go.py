@@ -25,8 +25,8 @@ class System(go_client.System):
         if "prefetch" in self.options:
             pool["prefetch"] = True
         Path("pools.yaml").write_text(json.dumps({"pools": {"py": pool}}))  # The name that has_pools calls.
-        self.spawn([on_tandem.TANDEM, "registrar", "serve", "--database", self.start_database()], 4222)
-        self.spawn([on_tandem.TANDEM, "run", "--config", "pools.yaml", "--http", GATEWAY])
+        self.spawn([on_tandem.TANDEM, "registrar", "start", "--database", self.start_database()], 4222)
+        self.spawn([on_tandem.TANDEM, "start", "--config", "pools.yaml", "--http", GATEWAY])
         system.until(self.tandem.has_pools)
         self.spawn([PROGRAM, "queue", f"http://{GATEWAY}/v1/actors/py/echo"], go_client.PORT)
 

@@ -21,7 +21,7 @@ def part_of(process: Path) -> str:
         return "database"
     arguments = (process / "cmdline").read_text().split("\0")
     command = arguments[1] if len(arguments) > 1 else ""
-    return {"queue": "client", "registrar": "registrar", "run": "node"}.get(command, "workers")
+    return {"queue": "client", "registrar": "registrar", "start": "node"}.get(command, "workers")
 
 
 def processes() -> Iterator[tuple[str, str, float]]:

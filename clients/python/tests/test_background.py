@@ -191,7 +191,7 @@ def test_a_canceled_job_queues_no_successor_for_a_canceled_owner(shop_cluster, t
     with shop_cluster.client(owner="leaver") as client:
         client.start(("background", poll.__name__), {"file": str(tmp_path / "turn")}, queue=True)
         written(tmp_path / "turn.begun")
-        subprocess.run(["tandem", "cancel", "--by", "leaver", "--join", shop_cluster.address], check=True)
+        subprocess.run(["tandem", "cancel", "--by", "leaver", "--nats", shop_cluster.address], check=True)
         assert written(tmp_path / "turn").startswith("refused")
         assert not client.runs(by="leaver", state=["queued", "running"])
 

@@ -112,7 +112,7 @@ class TestOneMachine:
 
 @contextlib.contextmanager
 def serving(cluster, name):
-    command = ["tandem", "serve", f"{nesting.__file__}:{name}", "--python", sys.executable, "--join", cluster.address]
+    command = ["tandem", "start", f"{nesting.__file__}:{name}", "--python", sys.executable, "--nats", cluster.address]
     with open(name, "w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
             eventually(lambda: "serving apps" in Path(name).read_text(), Path(name).read_text)

@@ -52,7 +52,7 @@ def test_text_is_only_text(shop_cluster, client):
     assert post(shop_cluster, bytes([0x58, len(PACKED)]) + PACKED, CBOR) == bytes([0x18, len(PACKED)])
     for queue in False, True:
         assert client.wait(client.start("shop/size", PACKED, queue=queue).id).result == len(PACKED)
-    command = ["tandem", "exec", "--join", shop_cluster.address, "shop/size", "--json", json.dumps(TEXT)]
+    command = ["tandem", "exec", "--nats", shop_cluster.address, "shop/size", "--json", json.dumps(TEXT)]
     assert json.loads(subprocess.check_output(command)) == len(PACKED)
     assert shop.echo.attach(client.start("shop/echo", {"value": TEXT}).id).result() == TEXT
 
@@ -78,7 +78,7 @@ def test_lists_and_pages_have_no_tags(shop_cluster):
     photo = {"data": "(bytes)", "pixels": "(array of shape [3])", "taken": None}
     assert json.loads(run.status().summary) == {"photo": photo, "password": "(secret)"}
     photo["data"] = "UE5H"
-    for way in ("--gateway", shop_cluster.url), ("--join", shop_cluster.address):
+    for way in ("--gateway", shop_cluster.url), ("--nats", shop_cluster.address):
         lines = subprocess.check_output(["tandem", "logs", *way, run.id]).splitlines()
         assert list(map(json.loads, lines)) == [[1, 2], photo]
 

@@ -134,7 +134,7 @@ def test_local_answers_with_the_last_good_code_that_was_saved():
 
 def test_serve_holds_the_calls_of_another_node():
     with Terminal("local", "--nodes=1") as local, local.connect() as client:
-        serve = Terminal("serve", "edited.py", "--reload")
+        serve = Terminal("start", "edited.py", "--reload")
         with serve, ThreadPoolExecutor() as threads:
             serve.shows("serving apps")
             assert count(client) == "a x 1"

@@ -35,7 +35,7 @@ class Key:
 
 @contextlib.contextmanager
 def serving(cluster, stop):
-    command = ["tandem", "serve", "restarting:app", "--python", sys.executable, "--join", cluster.address]
+    command = ["tandem", "start", "restarting:app", "--python", sys.executable, "--nats", cluster.address]
     with open("log", "w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
             eventually(lambda: "serving apps" in Path("log").read_text(), Path("log").read_text)

@@ -1,7 +1,7 @@
 # The package replaces that of the last release, in which node and registrar are files, while its services run.
 dpkg --force-depends --install /earlier.deb
 test ! -L /opt/tandem/bin/node
-tandem registrar keys new /etc/tandem/keys
+tandem keys new /etc/tandem/keys
 chown -R tandem: /etc/tandem/keys
 export TANDEM_KEYS=/etc/tandem/keys
 cp /usr/share/tandem/node.yaml /usr/share/tandem/registrar.env /etc/tandem

@@ -59,7 +59,7 @@ spec:
           {{- else }}
           command: {{ include "tandem.command" (list $ .) }}
           args:
-            - run
+            - start
             - --name=$(POD_NAME)
             - --realm={{ $.Values.realm }}
             - --join-timeout=2m # They start at the same time.

@@ -5,21 +5,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// RenameFlag shows the flag old of cmd under another name. Both names work, and the code goes on asking for old.
-func RenameFlag(cmd *cobra.Command, old, name string) {
-	AcceptFlag(cmd, old, name)
-	f, shown := cmd.Flag(old), cmd.Flag(name)
-	f.Hidden, shown.Hidden = true, false
-	shown.DefValue = f.DefValue
-	if f.DefValue == "[]" { // Help omits an empty list only for the types of pflag.
-		shown.DefValue = ""
-	}
-}
-
-// AcceptFlag gives the flag old of cmd a second name, which is hidden.
-func AcceptFlag(cmd *cobra.Command, old, name string) {
-	f := cmd.Flag(old)
-	cmd.Flags().VarPF(alias{f.Value, f}, name, "", f.Usage).Hidden = true
+// AddAlias gives a flag of cmd a second name. The code goes on asking for the first.
+func AddAlias(cmd *cobra.Command, flag, name string) {
+	cmd.Flags().AddFlag(&pflag.Flag{Name: name, Usage: "the same as --" + flag, Value: alias{cmd.Flag(flag).Value, cmd.Flag(flag)}})
 }
 
 // An alias is the value of a flag that stands for another one.
@@ -34,7 +22,7 @@ func (a alias) Set(text string) error {
 	return a.Value.Set(text)
 }
 
-// TypedAs returns the name by which the user has given flag; see [RenameFlag].
+// TypedAs returns the name by which the user has given flag; see [AddAlias].
 func TypedAs(flags *pflag.FlagSet, flag string) string {
 	flags.Visit(func(f *pflag.Flag) {
 		if a, ok := f.Value.(alias); ok && a.of.Name == flag {

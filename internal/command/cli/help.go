@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -140,17 +141,21 @@ func helpCommand(top *cobra.Command) *cobra.Command {
 
 // suggest returns the path of the command that the user has probably meant by name, which is none below cmd, or "".
 func suggest(cmd *cobra.Command, name string) (path string) {
+	var guessed string
 	// The user may have left out the word registrar, or added it.
 	Walk(cmd.Root(), func(other *cobra.Command) {
 		isTopCommand := other.IsAvailableCommand() && other.HasParent() && isProgram(other.Parent())
 		if isProgram(cmd) && isTopCommand && other.Name() == name {
 			path = other.CommandPath()
 		}
+		if slices.Contains(other.SuggestFor, name) && isProgram(cmd) && guessed == "" {
+			guessed = other.CommandPath()
+		}
 	})
-	var names []string
+	var names, meant []string
 	for _, sub := range cmd.Commands() {
 		if slices.Contains(sub.SuggestFor, name) {
-			return sub.CommandPath()
+			meant = append(meant, sub.CommandPath())
 		}
 		if sub.IsAvailableCommand() {
 			names = append(names, sub.Name())
@@ -159,5 +164,5 @@ func suggest(cmd *cobra.Command, name string) (path string) {
 	if near := Nearest(name, names); path == "" && near != "" {
 		path = cmd.CommandPath() + " " + near
 	}
-	return path
+	return cmp.Or(strings.Join(meant, " or "), guessed, path)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Our texts name a command as most users type it: "tandem cancel". Two kinds of program must show another name: a renamed
-// copy of tandem, and the programs node and registrar. Help and hints are translated when they are printed. Any other
+// copy of tandem, and the programs node and registrar. Help and hints get that name when they are printed. Any other
 // text that names a command goes through [Named].
 const tandem = "tandem"
 
@@ -66,7 +66,7 @@ func Named(text string) string {
 // mention matches a shell word in single quotes, or else the word tandem before another one.
 var mention = lazy.Regexp(`(?:^|[\s=$])'[^']*'(?:\\''[^']*')*|(?:^|[\s"(])(tandem)[ \n]\b`)
 
-// rewrite renames the commands in text. n is nil in the programs node and registrar.
+// rewrite names the program of each command in text. n is nil in the programs node and registrar.
 func (n *naming) rewrite(text string) string {
 	if n != nil && n.program == tandem {
 		return text
@@ -82,24 +82,44 @@ func (n *naming) rewrite(text string) string {
 			continue // The match is a quoted word.
 		}
 		gap, rest := text[to:to+1], text[to+1:]
-		program, words, length := n.translate(rest)
-		b.WriteString(text[done:from] + program + gap + words)
-		done = to + len(gap) + length
+		b.WriteString(text[done:from])
+		if n != nil || !strings.HasPrefix(rest, "registrar ") { // Otherwise the next word is the program.
+			b.WriteString(n.programOf(firstWord(rest)) + gap)
+		}
+		done = to + len(gap)
 	}
 	return b.String() + text[done:]
 }
 
-// translate returns the program that has the command at the start of text, and the words that replace the first length
-// bytes of text. If text begins with no command, the word tandem before it means something else, and stays.
-func (n *naming) translate(text string) (program, words string, length int) {
-	if n == nil {
-		return respell(text)
+// The commands of tandem that the programs node and registrar have under the same name.
+var (
+	nodeCommands = []string{
+		"attach", "batch", "cancel", "completion", "config", "exec", "explain", "failures", "help", "local", "logs", "ps", "queue", "retry",
+		"runs", "schedule", "start", "top", "wait", "worker",
 	}
-	command := firstWord(text)
-	if _, exists := n.commands[command]; exists || command == "help" || command == "completion" {
-		return n.program, "", 0
+	registrarCommands = []string{"backup", "check", "database", "keys", "nodes", "restore", "status", "version", "watch"}
+)
+
+// programOf returns the program that has command. If that is no command, the word tandem before it means something else,
+// and stays.
+func (n *naming) programOf(command string) string {
+	switch {
+	case n != nil:
+		if _, exists := n.commands[command]; exists || command == "help" || command == "completion" {
+			return n.program
+		}
+	case slices.Contains(nodeCommands, command):
+		return "node"
+	case slices.Contains(registrarCommands, command):
+		return "registrar"
 	}
-	return tandem, "", 0
+	return tandem
+}
+
+// firstWord returns the lowercase letters and hyphens at the start of text.
+func firstWord(text string) string {
+	rest := strings.TrimLeft(text, "abcdefghijklmnopqrstuvwxyz-")
+	return text[:len(text)-len(rest)]
 }
 
 // nameHelpOnDemand applies [Named] to all help below root, but only if the command line shows help or asks for

@@ -6,8 +6,8 @@ func testNaming(program string) *naming {
 	return &naming{program, Commands{"exec": nil, "runs": nil, "cancel": nil, "actors": nil, "registrar": nil}}
 }
 
-// inEarlierPrograms is the naming of the programs node and registrar.
-var inEarlierPrograms *naming
+// inNodeAndRegistrar is the naming of the programs node and registrar.
+var inNodeAndRegistrar *naming
 
 func TestNamed_renamesCommands(t *testing.T) {
 	t.Parallel()
@@ -27,21 +27,18 @@ func TestNamed_renamesCommands(t *testing.T) {
 	}
 }
 
-func TestNamed_usesTheSpellingsOfNodeAndRegistrarThere(t *testing.T) {
+func TestNamed_namesNodeAndRegistrarForTheCommandsThatTheyHave(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"tandem runs; tandem actors -o wide":                "node runs; registrar list -o wide",
-		"tandem actors wait a; tandem actors waiter":        "registrar wait a; registrar list waiter",
-		"\"tandem\nactors\"":                                "\"registrar\nlist\"",
-		"tandem evict --dead a --reason gone":               "registrar declare-dead --node a --reason gone",
-		"tandem evict --dead --reason gone":                 "registrar declare-dead --reason gone",
-		"see tandem evict --dead.":                          "see registrar declare-dead.",
-		"tandem start, tandem registrar start":              "node run, registrar serve",
-		"tandem drain a; tandem registrar drain":            "registrar drain --node a; registrar drain",
-		"tandem keys rotate --step use; tandem keys rotate": "registrar keys use; registrar keys rotate",
-		"tandem server, tandem machines":                    "tandem server, tandem machines",
+		"tandem runs; tandem nodes -o wide":           "node runs; registrar nodes -o wide",
+		"\"tandem\nstatus\"":                          "\"registrar\nstatus\"",
+		"tandem start, tandem registrar start":        "node start, registrar start",
+		"tandem drain a; tandem registrar drain":      "tandem drain a; registrar drain",
+		"tandem keys rotate --step use":               "registrar keys rotate --step use",
+		"tandem actors wait a; tandem evict --dead a": "tandem actors wait a; tandem evict --dead a",
+		"tandem server, tandem machines":              "tandem server, tandem machines",
 	} {
-		if got := inEarlierPrograms.rewrite(text); got != want {
+		if got := inNodeAndRegistrar.rewrite(text); got != want {
 			t.Errorf("%q becomes %q, want %q", text, got, want)
 		}
 	}
@@ -55,7 +52,7 @@ func TestNamed_leavesProseAndTheTextOfUsers(t *testing.T) {
 		"try " + Quote("tandem cancel"), Quote("x tandem cancel"), Quote("it's tandem cancel"), "--by=" + Quote("x tandem runs"),
 		"tandem " + Quote("x tandem runs"), "-- " + Verbatim(Quote("tandem", "cancel", "tandem", "actors")),
 	} {
-		for _, n := range []*naming{testNaming("td"), inEarlierPrograms} {
+		for _, n := range []*naming{testNaming("td"), inNodeAndRegistrar} {
 			if got := n.rewrite(text); got != text {
 				t.Errorf("%q becomes %q", text, got)
 			}

@@ -99,6 +99,9 @@ func prepare(root *cobra.Command) {
 		if errors.Is(err, pflag.ErrHelp) {
 			return err
 		}
+		if words := cmd.Flags().Args(); len(words) > 0 && cmd.Annotations[onlyGroups] != "" { // The flag is that of an unknown command.
+			return subcommand(cmd, words)
+		}
 		return Errorf(Usage, flagHint(cmd, err), "%w", flagError(err))
 	})
 	plainFlags(root)
@@ -107,6 +110,7 @@ func prepare(root *cobra.Command) {
 			addHelp(cmd)
 		}
 		if !cmd.Runnable() && cmd.HasSubCommands() {
+			cmd.Annotations = map[string]string{onlyGroups: "true"}
 			cmd.Args = subcommand
 			cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 			cmd.DisableFlagsInUseLine = true
@@ -118,8 +122,14 @@ func prepare(root *cobra.Command) {
 	})
 }
 
-// flagGuesses has flags that people know from other tools, each with the one that they mean.
-var flagGuesses = map[string]string{"retry": "retries", "background": "detach", "cluster": "use", "json": "output", "format": "output"}
+// onlyGroups is the annotation of a command that does nothing but group others.
+const onlyGroups = "only groups"
+
+// flagGuesses has flags that people know from other programs, each with those that they may mean, the likeliest first.
+var flagGuesses = map[string][]string{
+	"retry": {"retries"}, "background": {"detach"}, "cluster": {"use"}, "json": {"output"}, "format": {"output"},
+	"join": {"peers", "nats"}, "quiet": {"output"},
+}
 
 // flagHint returns the hint for a flag error. For an unknown flag, it suggests a similar one.
 func flagHint(cmd *cobra.Command, err error) string {
@@ -131,8 +141,10 @@ func flagHint(cmd *cobra.Command, err error) string {
 			}
 		})
 		name := unknown.GetSpecifiedName()
-		if slices.Contains(names, flagGuesses[name]) {
-			return "did you mean --" + flagGuesses[name] + "?"
+		for _, guess := range flagGuesses[name] {
+			if slices.Contains(names, guess) {
+				return "did you mean --" + guess + "?"
+			}
 		}
 		if near := Nearest(name, names); near != "" {
 			return "did you mean --" + near + "?"

@@ -14,7 +14,7 @@ import (
 
 // Commands returns the commands of this package.
 func Commands() cli.Commands {
-	return cli.Commands{"server": serverCommand, "join": joinCommand, "start": startCommand, "serve": serveCommand, "login": loginCommand, "token": tokenCommand}
+	return cli.Commands{"server": serverCommand, "join": joinCommand, "start": startCommand, "login": loginCommand, "token": tokenCommand}
 }
 
 const stateVar = "TANDEM_STATE_DIR"

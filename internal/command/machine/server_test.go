@@ -16,7 +16,7 @@ func TestServer_waitsAnHourForTheCallsOfItsGateway(t *testing.T) {
 
 func TestMachines_drainForAnHour(t *testing.T) {
 	t.Parallel()
-	for _, cmd := range []*cobra.Command{joinCommand(), startCommand(), serveCommand()} {
+	for _, cmd := range []*cobra.Command{joinCommand(), startCommand()} {
 		if got := cmd.Flags().Lookup("drain-grace").Value.String(); got != "1h0m0s" {
 			t.Errorf("--drain-grace of %s is %s, want an hour", cmd.Name(), got)
 		}

@@ -82,21 +82,7 @@ prints it, and the old code stays.
 	return cmd
 }
 
-// serveCommand returns the earlier form of start, which needs an app.
-func serveCommand() *cobra.Command {
-	cmd := startCommand()
-	cmd.Use = "serve MODULE:APP..."
-	cmd.Args = func(_ *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return cli.Errorf(cli.Usage, "run a Python app with: tandem start images:app; or the server of a cluster with: tandem server", "missing MODULE:APP")
-		}
-		return nil
-	}
-	return cmd
-}
-
 // run runs the node in the cluster that a flag, a variable or the settings file names, or else in one that it finds.
-// --join also takes the URL of NATS, as it did before there was --nats.
 func (s *starter) run(cmd *cobra.Command, args []string) (err error) {
 	s.apps = args
 	if s.token, err = s.flags.read(cmd); err != nil {
@@ -114,10 +100,8 @@ func (s *starter) run(cmd *cobra.Command, args []string) (err error) {
 		return s.runPlain(cmd)
 	case cmd.Flags().Changed("join") && s.join == "":
 		return cli.Errorf(cli.Usage, "give the address of a server, or leave it out", "--join: empty")
-	case isURL && s.token != "":
-		return cli.Errorf(cli.Usage, "with a token, give the address of a server, like a.example", "--join is the URL of a NATS server, which takes no token")
 	case isURL:
-		return s.runPlain(cmd)
+		return cli.Errorf(cli.Usage, "give the address of a server, like a.example; or give the URL of NATS to --nats", "--join: not the address of a server")
 	case s.join != "" || s.token != "":
 		return s.runJoining(cmd)
 	case s.node.NamesCluster():
@@ -219,9 +203,9 @@ func (s *starter) runPlain(cmd *cobra.Command) error {
 		return err
 	}
 	hideSecrets(cmd, s.node, "")
-	if cmd.Flags().Changed("nats") || cmd.Flags().Changed("join") {
-		s.node.URL = cmp.Or(s.nats, s.join)
-		s.node.Fix("join")
+	if cmd.Flags().Changed("nats") {
+		s.node.URL = s.nats
+		s.node.Fix("nats")
 	}
 	if cmd.Flags().Changed("state-dir") {
 		s.node.StateDir = s.state.value

@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-func attachCommand() *cobra.Command {
+func attachCommand(isTandem bool) *cobra.Command {
 	var view runs.View
 	var tail uint64
 	cmd := &cobra.Command{
@@ -34,7 +34,9 @@ written at one time. For a program, --tail counts lines instead.`,
 	c := addConnection(cmd)
 	cmd.Flags().Uint64Var(&view.After, "after", 0, "begin after frame number `N` (default: with the first)")
 	cmd.Flags().Uint64Var(&tail, "tail", 0, "begin with the last `N` lines of a program, or messages of an endpoint (default: all)")
-	cmd.Flags().BoolVar(&view.NoFollow, "no-follow", false, "print only the output so far")
+	if !isTandem {
+		cmd.Flags().BoolVar(&view.NoFollow, "no-follow", false, "print only the output so far")
+	}
 	cmd.Flags().BoolVar(&view.Logs, "logs", false, "also print what a function has printed, on standard error; its frames then count, too")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !journal.IsID(args[0]) {

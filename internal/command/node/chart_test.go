@@ -29,7 +29,7 @@ func TestCommands_takeWhatTheChartGives(t *testing.T) {
 			}
 		}
 		c.Args = slices.DeleteFunc(c.Args, func(arg string) bool { return strings.HasPrefix(arg, "--app=") }) // It needs its image.
-		if c.Args[0] == "run" {
+		if c.Args[0] == "run" || c.Args[0] == "start" {
 			c.Args[0] = "config" // It fails where run would refuse.
 		} else {
 			c.Args = append(c.Args, "--help") // It fails for unknown flags.

@@ -112,7 +112,7 @@ func (c *connection) peek(ctx context.Context, cmd *cobra.Command) (to remote.Cl
 }
 
 // startUnlessAbsent joins the cluster. A node keeps trying while connections are refused, so this gives up early if
-// nothing listens at any address of --join.
+// nothing listens at any address of --nats.
 func (m *member) startUnlessAbsent(ctx context.Context) (*cluster.Node, error) {
 	var probe sync.WaitGroup
 	defer probe.Wait()

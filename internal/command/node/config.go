@@ -20,7 +20,7 @@ import (
 
 // keys are the settings of node run, by their names in the settings file.
 var keys = []settings.Key{
-	{Name: "cluster", Flag: "join"},
+	{Name: "cluster", Flag: "nats"},
 	{Name: "join_timeout", Flag: "join-timeout"},
 	{Name: "realm", Flag: "realm"},
 	{Name: "name", Flag: "name"},
@@ -106,8 +106,8 @@ func (l *Launcher) load(ctx context.Context, stderr io.Writer) (settings.List, e
 		return nil, err
 	}
 	if flag, err := l.Check(); err != nil {
-		if flag == "join" { // The programs node and tandem have different names for it.
-			err = runner.CheckURL(natsFlag(), l.URL)
+		if flag == "nats" { // The program node has a second name for it.
+			err = runner.CheckURL("--"+cli.TypedAs(l.flags, flag), l.URL)
 		}
 		return all, all.WithOrigin(flag, err)
 	}

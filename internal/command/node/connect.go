@@ -26,7 +26,7 @@ const (
 func connectHelp() string {
 	return cli.IfTandem("", `
 
-The command joins the cluster (--join, $TANDEM_CLUSTER), or goes through a gateway
+The command joins the cluster (--nats, $TANDEM_CLUSTER), or goes through a gateway
 (--gateway, $TANDEM_GATEWAY), for which a token is enough. A flag overrides a variable.
 If both variables are set, it joins.`)
 }
@@ -57,18 +57,18 @@ func (c *connection) addGateway(cmd *cobra.Command) {
 	cli.HideLogin(cmd, "gateway")
 }
 
-// usesGateway reports whether the command goes through a gateway. If both variables are set, it joins, as it did
-// before there was $TANDEM_GATEWAY. A token's flag then chooses the gateway, because only gateways check tokens.
+// usesGateway reports whether the command goes through a gateway. If both variables are set, it joins. A token's
+// flag then chooses the gateway, because only gateways check tokens.
 func (c *connection) usesGateway(cmd *cobra.Command) (bool, error) {
 	switch given := cmd.Flags().Changed; {
 	case given("gateway"):
 		return true, nil
-	case given("token-file") && (given("join") || c.gateway == ""):
+	case given("token-file") && (given("nats") || c.gateway == ""):
 		return false, cli.Errorf(cli.Usage, "add --gateway URL", "--token-file: only gateways check tokens")
 	case given("token-file"):
 		return true, nil
 	default:
-		return !given("join") && usertext.Env(clusterVar) == "" && c.gateway != "", nil
+		return !given("nats") && usertext.Env(clusterVar) == "" && c.gateway != "", nil
 	}
 }
 

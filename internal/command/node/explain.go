@@ -66,7 +66,7 @@ and errors have them, as do answers of a gateway, in the header X-Tandem-Context
 eight digits are enough.
 
 In place of ID, the name of a singleton or an entity shows which node holds that name, and
-why the last holder lost it. That needs a registrar, not ` + natsFlag() + ` or --gateway. Such a
+why the last holder lost it. That needs a registrar, not --nats or --gateway. Such a
 name has priority over a label. Use it for an entity that has ended as idle or with its node,
 because the history does not keep such ends.
 
@@ -142,7 +142,7 @@ func explainAny(cmd *cobra.Command, c *connection, a *asker, ref batches.Ref) (c
 // explain gets the explanation of t in the way that the flags and variables choose.
 func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained, err error) {
 	if hasClusterFlag(cmd) && cmd.Flags().Changed("registrar") {
-		return x, cli.Errorf(cli.Usage, "leave out one of them", "both --registrar and %s or --gateway", natsFlag())
+		return x, cli.Errorf(cli.Usage, "leave out one of them", "both --registrar and --nats or --gateway")
 	}
 	if a.timeout <= 0 || prefersRegistrar(cmd, c) { // The registrar's client reports a wrong timeout.
 		return a.explain(cmd.Context(), t)
@@ -153,21 +153,12 @@ func explain(cmd *cobra.Command, c *connection, a *asker, t topic) (x explained,
 		}
 		return err
 	})
-	if err == nil || t.id == "" || cli.CodeOf(err) == cli.NotFound {
-		return x, err
-	}
-	// Earlier releases ignored $TANDEM_CLUSTER here, and asked the registrar on this machine. Scripts may rely on that.
-	if usesGateway, _ := c.usesGateway(cmd); !usesGateway && !hasClusterFlag(cmd) {
-		if x, failure := a.explain(cmd.Context(), t); failure == nil || cli.CodeOf(failure) != cli.Unreachable {
-			return x, failure
-		}
-	}
 	return x, err
 }
 
 // hasClusterFlag reports whether the command line names a NATS server or a gateway.
 func hasClusterFlag(cmd *cobra.Command) bool {
-	return cmd.Flags().Changed("join") || cmd.Flags().Changed("gateway")
+	return cmd.Flags().Changed("nats") || cmd.Flags().Changed("gateway")
 }
 
 // prefersRegistrar reports whether explain asks a registrar by HTTP. Flags decide first, and then variables.

@@ -51,7 +51,7 @@ var accessFlags = []string{"keys", "realm", "nats-creds", "insecure", cli.OtherU
 // without.
 func AddFlags(cmd *cobra.Command, defaults runner.Config, without ...string) *Launcher {
 	l := newLauncher(new(pflag.FlagSet), defaults)
-	without = slices.Concat(without, accessFlags, []string{"join", "state-dir", "child", "shared-dir"})
+	without = slices.Concat(without, accessFlags, []string{"nats", "state-dir", "child", "shared-dir"})
 	l.flags.VisitAll(func(f *pflag.Flag) {
 		if cmd.Flags().Lookup(f.Name) == nil && !slices.Contains(without, f.Name) {
 			cmd.Flags().AddFlag(f)
@@ -80,7 +80,7 @@ func (l *Launcher) Fix(flags ...string) { l.fixed = append(l.fixed, flags...) }
 // FixCluster keeps variables and the settings file from changing the cluster, keys and state directory that the command
 // has chosen.
 func (l *Launcher) FixCluster() {
-	l.Fix("join", "state-dir")
+	l.Fix("nats", "state-dir")
 	l.Fix(accessFlags...)
 }
 

@@ -289,8 +289,8 @@ func (l *local) startNodes(ctx context.Context, registrar daemon.Ready) (nodes [
 		wg.Go(func() {
 			var ready childReady
 			args := []string{
-				"run", "--child", "--config", l.file, "--watch-config=" + strconv.FormatBool(l.watchFile), "--reload=" + strconv.FormatBool(l.watchesCode),
-				"--name", nodeName(i), "--join", registrar.NATSURL, "--realm", l.realm, "--keys", l.keys, "--nats-creds=", "--actor", strings.Join(l.builtIn(), ","),
+				localNodeName, "--child", "--config", l.file, "--watch-config=" + strconv.FormatBool(l.watchFile), "--reload=" + strconv.FormatBool(l.watchesCode),
+				"--name", nodeName(i), "--nats", registrar.NATSURL, "--realm", l.realm, "--keys", l.keys, "--nats-creds=", "--actor", strings.Join(l.builtIn(), ","),
 			}
 			args = append(args, "--shared-dir="+l.notes)
 			if l.lostAfter != 0 {

@@ -26,10 +26,13 @@ import (
 const linkTimeoutVar = "TANDEM_LIMITS_LINK_TIMEOUT"
 
 // A member holds the flags of commands that join a cluster.
-type member struct{ runner.Member }
+type member struct {
+	runner.Member
+	flags *pflag.FlagSet
+}
 
 func addMember(cmd *cobra.Command) *member {
-	m := new(member)
+	m := &member{flags: cmd.Flags()}
 	addMemberFlags(cmd.Flags(), &m.Member)
 	return m
 }
@@ -37,8 +40,8 @@ func addMember(cmd *cobra.Command) *member {
 // addMemberFlags adds the flags that nodes share with the commands that join a cluster.
 func addMemberFlags(flags *pflag.FlagSet, m *runner.Member) {
 	defaults := runner.Defaults()
-	flags.StringVar(&m.URL, "join", cmp.Or(usertext.Env(clusterVar), defaults.URL), "URL of the cluster's NATS server; also $TANDEM_CLUSTER")
-	flags.Lookup("join").DefValue = address.Hide(m.URL) // The help must not show a password from the variable.
+	flags.StringVar(&m.URL, "nats", cmp.Or(usertext.Env(clusterVar), defaults.URL), "URL of the cluster's NATS server; also $TANDEM_CLUSTER")
+	flags.Lookup("nats").DefValue = address.Hide(m.URL) // The help must not show a password from the variable.
 	flags.StringVar(&m.Realm, "realm", defaults.Realm, "name of the cluster, where several share a NATS server")
 	flags.DurationVar(&m.LinkTimeout, "link-timeout", defaults.LinkTimeout, "how long another node may be silent before all work shared with it ends; give both sides the same; also $"+linkTimeoutVar)
 	cli.AddKeys(flags, &m.Keys)
@@ -47,24 +50,21 @@ func addMemberFlags(flags *pflag.FlagSet, m *runner.Member) {
 
 // start joins the cluster.
 func (m *member) start(ctx context.Context) (*cluster.Node, error) {
-	if err := runner.CheckURL(natsFlag(), m.URL); err != nil {
+	if err := runner.CheckURL("--"+cli.TypedAs(m.flags, "nats"), m.URL); err != nil {
 		return nil, err
 	}
 	n, err := m.Join(ctx, slog.New(slog.DiscardHandler)) // Its standard error is that of the job.
 	return n, fitToProgram(err)
 }
 
-// fitToProgram replaces the error about a missing cluster in the program node, which has neither --nats nor logins.
+// fitToProgram replaces the error about a missing cluster in the program node, which has no logins.
 func fitToProgram(err error) error {
 	if missing, ok := errors.AsType[*runner.NoClusterError](err); ok && cli.CalledAs() == "" {
-		const hint = "start a registrar with: tandem registrar start; or give the address of a running one with --join or $TANDEM_CLUSTER"
+		const hint = "start a registrar with: tandem registrar start; or give the address of a running one with --nats or $TANDEM_CLUSTER"
 		return cli.Errorf(cli.Unreachable, hint, "%w", missing.Err)
 	}
 	return err
 }
-
-// natsFlag returns the name that this program shows for the flag with the URL of NATS.
-func natsFlag() string { return cli.IfTandem("--nats", "--join") }
 
 // addAs gives cmd the flag --as.
 func (m *member) addAs(cmd *cobra.Command) {

@@ -43,17 +43,12 @@ The state of a run also shows its attempt, why it waits, and its progress.
 	var q listing.Query
 	cmd.Flags().StringVar(&q.By, "by", "", "only work that was started under this `NAME` (default: all)")
 	cmd.Flags().IntVar(&q.Limit, "limit", 100, "how many to list at most")
-	quiet := cmd.Flags().BoolP("quiet", "q", false, "print only the ids, as -o name does")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch {
 		case q.Limit < 1 || q.Limit > remote.MaxJobs:
 			return cli.Errorf(cli.Usage, fmt.Sprintf("give a number from 1 to %d", remote.MaxJobs), "--limit %d: out of range", q.Limit)
 		case q.By == "" && cmd.Flags().Changed("by"): // A script may go on to cancel all that is listed.
 			return cli.Errorf(cli.Usage, "give a name, like --by alice", "--by: empty")
-		case *quiet && cmd.Flags().Changed("output"):
-			return cli.Errorf(cli.Usage, "leave out one of them", "both -q and -o")
-		case *quiet:
-			_ = out.Set("name") // That format exists.
 		}
 		if err := usererr.CheckNames("--by", q.By, c.Realm); err != nil {
 			return err
@@ -71,6 +66,21 @@ The state of a run also shows its attempt, why it waits, and its progress.
 		})
 	}
 	return cmd
+}
+
+// withQuiet gives ps the flag -q of the program node.
+func withQuiet(ps *cobra.Command) *cobra.Command {
+	quiet := ps.Flags().BoolP("quiet", "q", false, "print only the ids, as -o name does")
+	ps.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		switch {
+		case !*quiet:
+			return nil
+		case cmd.Flags().Changed("output"):
+			return cli.Errorf(cli.Usage, "leave out one of them", "both -q and -o")
+		}
+		return cmd.Flags().Set("output", "name")
+	}
+	return ps
 }
 
 // omittedJobs returns the lines that say what list lacks or may lack.

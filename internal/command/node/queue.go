@@ -167,6 +167,6 @@ func describeSilent(n *queue.SilentNode, now time.Time) []string {
 		fmt.Sprintf("%s  SILENT, unknown runs: %d, held up: %d", squeeze(n.Node.Name), n.Runs, n.Behind),
 		fmt.Sprintf("  settled in %v; if that machine is off, an admin can do it now with:", left),
 		"    " + cli.Named(`tandem evict --dead --reason gone \`),
-		"      " + cli.IfTandem("", "--node ") + n.Node.UUID.String(),
+		"      " + n.Node.UUID.String(),
 	}
 }

@@ -22,9 +22,15 @@ func root() *cobra.Command {
   node cancel --join nats://10.0.0.5:4222 searcher --reason "too expensive"
   node explain 3f2a91c4                                   # who stopped it, when and why`,
 	}
-	cmd.AddCommand(commands(false).Make("")...)
-	run, _, _ := cmd.Find([]string{"run"}) // It exists.
-	cli.AcceptFlag(run, "join", "nats")    // Units and the chart pass on flags that users know from tandem.
+	all := commands(false)
+	all["run"] = runCommand
+	all["ps"] = func() *cobra.Command { return withQuiet(psCommand()) }
+	cmd.AddCommand(all.Make("")...)
+	cli.Walk(cmd, func(cmd *cobra.Command) {
+		if cmd.Flag("nats") != nil { // It joins a cluster.
+			cli.AddAlias(cmd, "nats", "join")
+		}
+	})
 	saved.AddNamedLocal(cmd)
 	return cmd
 }
@@ -36,21 +42,26 @@ func Commands() cli.Commands {
 	return all
 }
 
-// localRegistrarName is the hidden command that local runs as its registrar. It is the same in node and tandem, because
-// a link to tandem starts its children as tandem.
-const localRegistrarName = "local-registrar"
+// The hidden commands that local runs as its registrar and its nodes. They are the same in node and tandem, because a link
+// to tandem starts its children as tandem.
+const (
+	localRegistrarName = "local-registrar"
+	localNodeName      = "local-node"
+)
 
 // commands returns the commands that the programs node and tandem share. isTandem says which one runs.
 func commands(isTandem bool) cli.Commands {
 	return cli.Commands{
 		"exec": execCommand, "ps": psCommand, "logs": logsCommand, "cancel": cancelCommand, "explain": explainCommand,
-		"runs": runsCommand, "attach": attachCommand, "wait": waitCommand, "batch": batchCommand, "queue": queueCommand,
-		"run": runCommand, "config": configCommand, "top": topCommand, "worker": workerCommand, "version": cli.VersionCommand,
+		"runs": runsCommand, "wait": waitCommand, "batch": batchCommand, "queue": queueCommand,
+		"config": configCommand, "top": topCommand, "worker": workerCommand, "version": cli.VersionCommand,
 		"schedule": scheduleCommand,
 		"failures": failuresCommand,
 		"retry":    retryRunCommand,
 
+		"attach":           func() *cobra.Command { return attachCommand(isTandem) },
 		"local":            func() *cobra.Command { return localCommand(isTandem) },
 		localRegistrarName: registrarCommand,
+		localNodeName:      localNodeCommand,
 	}
 }

@@ -30,8 +30,9 @@ process at once. "tandem drain NAME" drains a node from another machine.`
 func runCommand() *cobra.Command {
 	var l *Launcher
 	cmd := &cobra.Command{
-		Use:   "run",
-		Short: "Run a node until Ctrl-C",
+		Use:     "run",
+		Aliases: []string{"start"},
+		Short:   "Run a node until Ctrl-C",
 		Long: `Run a node and join it to a cluster. The node runs the actors that --actor names
 and the pools of --pool, --app and the settings file. With --http it also serves an HTTP
 API, for programs in any language:
@@ -46,6 +47,15 @@ for Prometheus. /mcp offers the tools in the settings file to agents.
 		RunE: func(cmd *cobra.Command, _ []string) error { return l.Run(cmd.Context(), cmd.ErrOrStderr(), runner.Run) },
 	}
 	l = newLauncher(cmd.Flags(), runner.Defaults())
+	return cmd
+}
+
+// localNodeCommand returns the hidden command that local runs as a node.
+func localNodeCommand() *cobra.Command {
+	cmd := runCommand()
+	cmd.Use = localNodeName
+	cmd.Aliases = nil
+	cmd.Hidden = true
 	return cmd
 }
 

@@ -106,7 +106,7 @@ func TestTop_showsUnknownRunsIn80Columns(t *testing.T) {
 	got := screen(s.lines(now), 80)
 	for _, want := range []string{
 		"3 running, 2 of them UNKNOWN", "b�  SILENT, unknown runs: 2, held up: 5", "settled in 167h59m59s", "now with:",
-		`registrar declare-dead --reason gone \`, "--node " + b.Node.UUID.String(), "further silent nodes with unknown runs: 1",
+		`tandem evict --dead --reason gone \`, "      " + b.Node.UUID.String(), "further silent nodes with unknown runs: 1",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)

@@ -31,14 +31,14 @@ moment.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
-		Example: `  tandem evict node-3 --reason "its host is gone"`,
+		Example: `  registrar evict --node node-3 --reason "its host is gone"`,
 	}
 	e := addEviction(cmd)
 	cmd.Flags().StringVar(&e.node, "node", "", "name or uuid of the node")
 	completeFlag(cmd, "node", completeNodes(e.asker))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if e.node == "" || e.how.Reason == "" || len(e.how.Reason) > identity.MaxName {
-			return cli.Errorf(cli.Usage, "usage: tandem evict NAME|UUID --reason WHY", "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
+			return cli.Errorf(cli.Usage, "usage: registrar "+cmd.Use, "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
 		}
 		return e.run(cmd.Context())
 	}
@@ -158,6 +158,6 @@ func nodeOf(ctx context.Context, c *httpapi.Client, text string) (identity.UUID,
 		}
 		return identity.UUID{}, cli.Errorf(cli.NotFound, hint, "no node %q is up or suspect", text)
 	default:
-		return identity.UUID{}, cli.Errorf(cli.Usage, cli.IfTandem("give", "give --node")+" the uuid of one: "+strings.Join(uuids, ", "), "%d nodes are named %q", len(matches), text)
+		return identity.UUID{}, cli.Errorf(cli.Usage, "give the uuid of one: "+strings.Join(uuids, ", "), "%d nodes are named %q", len(matches), text)
 	}
 }

@@ -29,14 +29,14 @@ nothing changes. If it later reports that a run had ended, that end counts.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
-		Example: `  tandem evict --dead node-3 --reason "its machine was deleted"`,
+		Example: `  registrar declare-dead --node node-3 --reason "its machine was deleted"`,
 	}
 	cmd.Flags().StringVar(&d.Node, "node", "", "name or uuid of the node")
 	cmd.Flags().StringVar(&d.Reason, "reason", "", "the reason, which everyone can see")
 	a := addAsker(cmd, changeTimeout)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if d.Node == "" || d.Reason == "" || len(d.Reason) > identity.MaxName {
-			return cli.Errorf(cli.Usage, "usage: tandem evict --dead NAME|UUID --reason WHY", "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
+			return cli.Errorf(cli.Usage, "usage: registrar "+cmd.Use, "--node and --reason are needed, and a reason of at most %d bytes", identity.MaxName)
 		}
 		return a.declareDead(cmd.Context(), d)
 	}

@@ -51,8 +51,8 @@ because no job would start until its restart.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
 it works only on the host of the registrar.`,
-		Example: `  tandem drain node-3 --grace 8h --reason "new GPU driver"
-  tandem registrar drain --registrar https://10.0.0.1:8400`,
+		Example: `  registrar drain --node node-3 --grace 8h --reason "new GPU driver"
+  registrar drain --registrar https://10.0.0.1:8400`,
 	}
 	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
 	cmd.Flags().StringVar(&d.node, "node", "", "name or uuid of the node to drain")
@@ -115,17 +115,20 @@ func (d *nodeDrain) runMachineOrNode(cmd *cobra.Command, name string) error {
 
 // ownDrainCommand returns drain as tandem shows it below registrar, without the flags for nodes.
 func ownDrainCommand() *cobra.Command {
-	cmd := drainCommand()
-	cmd.Use = "drain"
-	cmd.Args = cli.Args()
-	cmd.Short = "Prepare to stop a registrar"
-	cmd.Long = `The registrar is no longer ready, and leaves queries and evictions to the others, but
+	cmd := &cobra.Command{
+		Use:   "drain",
+		Short: "Prepare to stop a registrar",
+		Long: `The registrar is no longer ready, and leaves queries and evictions to the others, but
 still answers lists. Then stop its process with a signal.
 
 If the cluster has keys, this needs a token with the scope admin. Without keys,
-it works only on the host of the registrar.`
-	cmd.Example = "  tandem registrar drain --registrar https://10.0.0.1:8400"
-	cli.HideFlags(cmd, nodeDrainFlags...)
+it works only on the host of the registrar.`,
+		Example: "  tandem registrar drain --registrar https://10.0.0.1:8400",
+		Args:    cli.Args(),
+	}
+	a := addAsker(cmd, changeTimeout)
+	force := cmd.Flags().Bool("force", false, "drain even the only server")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return drainRegistrar(cmd, a, *force) }
 	return cmd
 }
 

@@ -64,8 +64,7 @@ func createKeys(dir string) error {
 
 // keysCommand returns keys with a command for each step of a rotation.
 func keysCommand() *cobra.Command {
-	rotate, _ := rotateCommand()
-	cmd := keysWith(rotate)
+	cmd := topKeysCommand()
 	for _, step := range rotationHelp {
 		cmd.AddCommand(keysStep(step.name, step.short, change(step.Step), step.next))
 	}

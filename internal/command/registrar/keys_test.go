@@ -29,7 +29,7 @@ func TestKeysRotate_stoppedSaysHowToGoOn(t *testing.T) {
 	}
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	if code, stderr := run(stopped, "rotate", dir); code == cli.OK || !strings.Contains(stderr, "continue with: registrar keys use, then drop") {
+	if code, stderr := run(stopped, "rotate", dir); code == cli.OK || !strings.Contains(stderr, "continue with: registrar keys rotate --step use, then drop") {
 		t.Errorf("exits %d, prints %q", code, stderr)
 	}
 	for _, step := range []string{"use", "drop"} {

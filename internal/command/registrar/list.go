@@ -26,11 +26,11 @@ func listCommand() *cobra.Command {
 		Long: `List the actors that are up, or those in another state with --state. With NAME, list only actors of that name.
 
 With --leases, list the names of singletons and entities instead: which node holds each, and why the last holder lost it.`,
-		Example: `  tandem actors
-  tandem actors echo --node node-1 -o json
-  tandem actors --kind room
-  tandem actors --state all --sort registered --limit 20 -o wide
-  tandem actors --leases`,
+		Example: `  registrar list
+  registrar list echo --node node-1 -o json
+  registrar list --kind room
+  registrar list --state all --sort registered --limit 20 -o wide
+  registrar list --leases`,
 		Args: cli.OptionalArg("NAME"),
 	}
 	addListing(cmd)
@@ -170,13 +170,11 @@ func checkName(name string) error {
 func findCommand() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use:   "find NAME",
-		Short: "Find the newest actor with a name",
-		Long:  "Find the newest actor with that name that is up, or all of them with --all. Exits with code 3 if there is none.",
-		Example: cli.IfTandem(
-			"  tandem actors echo\n  tandem actors echo -o json | jq -r '.actors[].uuid'",
-			"  registrar find echo\n  registrar find echo -o json | jq -r .actor.uuid"),
-		Args: cli.Args("NAME"),
+		Use:     "find NAME",
+		Short:   "Find the newest actor with a name",
+		Long:    "Find the newest actor with that name that is up, or all of them with --all. Exits with code 3 if there is none.",
+		Example: "  registrar find echo\n  registrar find echo -o json | jq -r .actor.uuid",
+		Args:    cli.Args("NAME"),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list all actors with that name, the newest first")
 	a := addAsker(cmd, defaultTimeout)
@@ -275,7 +273,7 @@ func getCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, ok := parseUUID(args[0])
 		if !ok {
-			return cli.Errorf(cli.Usage, "tandem actors -o wide shows uuids; "+cli.IfTandem("tandem actors", "registrar find")+" takes names", "%.64q is not a uuid", args[0])
+			return cli.Errorf(cli.Usage, "registrar list -o wide shows uuids; registrar find takes names", "%.64q is not a uuid", args[0])
 		}
 		return a.showActor(cmd.Context(), id)
 	}

@@ -23,15 +23,8 @@ const hintMachines = "see their names with: tandem machines"
 
 // MachinesCommand returns the command machines, which stands at the top of tandem.
 func MachinesCommand() *cobra.Command {
-	cmd, list := listMachinesCommand("machines"), listMachinesCommand("list")
-	list.Hidden = true // People type it, because tokens and schedules have it.
-	cmd.AddCommand(list, cordonCommand(), uncordonCommand(), drainMachineCommand(), removeMachinesCommand())
-	return cmd
-}
-
-func listMachinesCommand(name string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   name,
+		Use:   "machines",
 		Short: "List, cordon and remove the machines of a server's cluster",
 		Long: `List the machines of a server's cluster, also absent ones. A pool of a Python app has
 a hash of its source files, so a machine with other code stands out.
@@ -52,6 +45,7 @@ have the "shared" key, and are listed only while they run.`,
 		}
 		return a.show(list.Head, machineList(list))
 	}
+	cmd.AddCommand(cordonCommand(), uncordonCommand(), removeMachinesCommand())
 	return cmd
 }
 
@@ -108,24 +102,6 @@ func completeMachines(a *asker) cobra.CompletionFunc {
 		list, _ := listMachines(cmd.Context(), a) // Without an answer, nothing is offered.
 		return slices.Collect(machineList(list).Names()), cobra.ShellCompDirectiveNoFileComp
 	}
-}
-
-func drainMachineCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "drain NAME",
-		Short: "Let the work of a machine finish, and stop its nodes",
-		Long: `The nodes of the machine take no new work, let their running work finish, and exit. The
-command waits until they have left; Ctrl-C ends only the wait. Work that outlasts --grace
-is canceled, with your name and --reason. The machine stays a member, and a service
-manager such as systemd starts it again. This needs a token with the scope admin.`,
-		Example: `  tandem drain gpu-3 --grace 8h --reason "new driver"`,
-		Args:    cli.Args("NAME"),
-	}
-	d := &nodeDrain{asker: addAsker(cmd, changeTimeout)}
-	d.addFlags(cmd)
-	cmd.ValidArgsFunction = completeMachines(d.asker)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return d.runMachine(cmd, args[0]) }
-	return cmd
 }
 
 // runMachine drains all nodes of a machine, also if one of them refuses.

@@ -129,7 +129,7 @@ func TestCheck_failsWhileUnknownRunsHoldUpOthers(t *testing.T) {
 		if f := got.Registrars[0].found[0]; f.Code != finding.SilentNode || f.Subject != "node b" || f.IsWarning != got.Healthy {
 			t.Errorf("with %d runs behind, the finding is %+v", behind, f)
 		}
-		command := fmt.Sprintf("registrar declare-dead --node %v --reason gone --registrar %s", node.UUID, got.Registrars[0].Addr)
+		command := fmt.Sprintf("tandem evict --dead %v --reason gone --registrar %s", node.UUID, got.Registrars[0].Addr)
 		for _, want := range []string{"node b is silent", "settled by 1970-01-01T00:00:00Z", command} {
 			if found := got.Registrars[0].findings(); strings.Count(found, want) != 1 {
 				t.Errorf("with %d runs behind: got %q, want %q once", behind, found, want)

@@ -64,7 +64,7 @@ key runs a second time, and so do such jobs of a batch that is repeated.`,
   tandem restore history.backup --database-file /etc/tandem/database`,
 		Args: cli.Args("FILE"),
 	}
-	cmd.Flags().StringVar(&to.dir, "state-dir", "", "the --state-dir of the "+cli.IfTandem("server, local cluster or ", "")+"registrar")
+	cmd.Flags().StringVar(&to.dir, "state-dir", "", "the --state-dir of the server, local cluster or registrar")
 	cmd.Flags().BoolVar(&to.replace, "replace", false, "if the directory or the database has a history or other keys, rename them and restore in their place")
 	cmd.Flags().StringVar(&to.only, "only", "", "restore only this `part` of FILE: history or keys")
 	cmd.Flags().BoolVar(&check, "check", false, "only check that FILE is whole")
@@ -187,7 +187,7 @@ func explainRestore(name string, err error) error {
 	case errors.As(err, new(*store.BadBackupError)):
 		return cli.Errorf(cli.Failed, `no history was changed; use another file from "tandem backup"`, "%s cannot be restored: %w", name, err)
 	case errors.Is(err, statedir.ErrInUse):
-		return cli.Errorf(cli.Failed, "stop that "+cli.IfTandem("server or ", "")+"registrar first", "%w", err)
+		return cli.Errorf(cli.Failed, "stop that server or registrar first", "%w", err)
 	case errors.Is(err, postgres.ErrInUse):
 		return cli.Errorf(cli.Failed, "stop all registrars first", "%w", err)
 	case errors.Is(err, postgres.ErrHasHistory):

@@ -39,8 +39,6 @@ goes to standard error. "registrar help exit-codes" lists the exit codes.`,
   registrar wait echo --for gone && echo "it is gone"`,
 	}
 	cmd.AddCommand(Commands().Make("")...)
-	serve, _, _ := cmd.Find([]string{"serve"}) // It exists.
-	cli.AcceptFlag(serve, "join", "peers")     // Units and the chart pass on flags that users know from tandem.
 	saved.AddNamedLocal(cmd)
 	return cmd
 }
@@ -48,7 +46,7 @@ goes to standard error. "registrar help exit-codes" lists the exit codes.`,
 // Commands returns the commands below registrar.
 func Commands() cli.Commands {
 	return cli.Commands{
-		"serve": serveCommand, "list": listCommand, "find": findCommand, "get": getCommand, "watch": watchCommand, "wait": waitCommand,
+		"serve": serveCommand, "list": listCommand, "find": findCommand, "get": getCommand, "watch": watchCommand, "wait": ownWaitCommand,
 		"nodes": nodesCommand, "members": membersCommand, "status": statusCommand, "check": checkCommand, "evict": evictCommand,
 		"declare-dead": declareDeadCommand, "drain": drainCommand, "backup": backupCommand, "restore": restoreCommand,
 		"database": databaseCommand, "keys": keysCommand, "version": cli.VersionCommand,
@@ -76,10 +74,23 @@ func commandInTandem() *cobra.Command {
 To query any registrar, use "tandem actors", "tandem nodes", "tandem watch" and
 "tandem status", or its HTTP API, which /openapi.json describes.`,
 	}
-	start := serveCommand()
-	start.Use = "start"
-	all := Commands()
-	all["drain"] = ownDrainCommand
-	cmd.AddCommand(append(all.Make(""), start)...)
+	cmd.AddCommand(startCommand(), membersCommand(), ownDrainCommand())
+	return cmd
+}
+
+// serveCommand returns start as the program registrar has it.
+func serveCommand() *cobra.Command {
+	cmd := startCommand()
+	cmd.Use = "serve"
+	cmd.Aliases = []string{"start"}
+	cli.AddAlias(cmd, "peers", "join")
+	return cmd
+}
+
+// ownWaitCommand returns wait as the program registrar has it.
+func ownWaitCommand() *cobra.Command {
+	cmd := waitCommand()
+	cmd.Example = `  registrar wait echo --count 3 --timeout 1m
+  registrar wait echo --for gone && echo "it is gone"`
 	return cmd
 }

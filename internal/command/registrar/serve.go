@@ -32,16 +32,13 @@ type server struct {
 	out       *cli.Output
 }
 
-// peersFlag returns the name that this program shows for the flag with the other registrars.
-func peersFlag() string { return cli.IfTandem("peers", "join") }
-
-func serveCommand() *cobra.Command {
+func startCommand() *cobra.Command {
 	s := new(server)
 	cmd := &cobra.Command{
-		Use:   "serve",
+		Use:   "start",
 		Short: "Run a registrar until Ctrl-C",
 		Long: `Run a registrar. It keeps track of the actors and nodes of a cluster, in memory,
-and shares what it knows with the registrars that --` + peersFlag() + ` names. It also runs a
+and shares what it knows with the registrars that --peers names. It also runs a
 NATS server, unless --nats names one.
 
 It keeps a history of runs and cancels, which registrars copy from each other.
@@ -56,7 +53,7 @@ json on one line. Its HTTP address shows a dashboard in a browser.
 SIGINT, SIGTERM or SIGHUP stops the registrar in order; a second signal stops it
 at once.`,
 		Example: `  tandem registrar start
-  tandem registrar start --http 127.0.0.1:8401 --gossip 127.0.0.1:7947 --nats nats://127.0.0.1:4222 --` + peersFlag() + ` 127.0.0.1:7946`,
+  tandem registrar start --http 127.0.0.1:8401 --gossip 127.0.0.1:7947 --nats nats://127.0.0.1:4222 --peers 127.0.0.1:7946`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&s.Name, "name", "", "name of this registrar (default: the host's name)")
@@ -73,7 +70,7 @@ at once.`,
 	AddHistoryFlags(cmd, &s.Config)
 	s.database = AddDatabaseFlags(cmd)
 	AddQueueFlag(cmd, &s.Config)
-	flags.StringSliceVar(&s.Join, "join", nil, "host:port of the gossip of other registrars")
+	flags.StringSliceVar(&s.Join, "peers", nil, "host:port of the gossip of other registrars")
 	flags.IntVar(&s.Voters, "voters", 0, "how many registrars the cluster has; a majority of them grants the names of singletons and entities; also $TANDEM_VOTERS (default: 1 while this one is alone)")
 	AddLeaseFlag(cmd, &s.Config)
 	flags.BoolVar(&s.Actions, "dashboard-actions", false, "let users of the dashboard cancel and kill work, pause batches and run failures again; without keys, only from this host; for the API, only the scope of a token decides")
@@ -177,7 +174,7 @@ func (s *server) check(cmd *cobra.Command) (err error) {
 	if err := cli.CheckRoutes("nats-routes", s.NATSRoutes); err != nil {
 		return err
 	}
-	if err := cli.CheckPeers(peersFlag(), s.Join); err != nil {
+	if err := cli.CheckPeers(cli.TypedAs(cmd.Flags(), "peers"), s.Join); err != nil {
 		return err
 	}
 	if s.Keys == "" && !s.insecure {

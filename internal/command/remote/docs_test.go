@@ -41,7 +41,7 @@ var senders = []struct {
 		func(p *web.Problem) error { return new(execution).explainProblem(p, p, hints{}) },
 	},
 	{
-		"registrar", "## Registrars\n\nRegistrars send many of the codes above, and also these. The exit code is that of `tandem registrar`.",
+		"registrar", "## Registrars\n\nRegistrars send many of the codes above, and also these. The exit code is that of the commands that ask registrars.",
 		func(p *web.Problem) error {
 			return asking.Explain(&httpapi.StatusError{Status: p.Status, Type: p.Type})
 		},

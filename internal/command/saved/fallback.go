@@ -33,7 +33,7 @@ const (
 // Each of these names a cluster. If one does, nothing saved is used, because it might be another cluster. The exception
 // is a local cluster that has the same addresses; see [useNamedLocal].
 var (
-	clusterFlags = []string{"join", "gateway", "registrar"}
+	clusterFlags = []string{"nats", "gateway", "registrar"}
 	clusterVars  = []string{clusterVar, gatewayVar, "REGISTRAR_ADDR"}
 )
 
@@ -245,7 +245,7 @@ func (c *choice) apply(cmd *cobra.Command) error {
 	}
 	defaults["keys"] = []string{""} // Those in the variable have the token of another cluster.
 	if c.name == logins.LocalName {
-		defaults["join"] = []string{c.NATS}
+		defaults["nats"] = []string{c.NATS}
 		defaults["realm"] = []string{c.Realm}
 		if !flags.Changed("token-file") && !c.needsGateway {
 			defaults["gateway"] = []string{""}
@@ -265,14 +265,14 @@ func (c *choice) apply(cmd *cobra.Command) error {
 
 // mention adds to err which cluster cmd has used.
 func (c *choice) mention(cmd *cobra.Command, err error) error {
-	switch join := cmd.Flags().Lookup("join"); {
+	switch nats := cmd.Flags().Lookup("nats"); {
 	case cli.CodeOf(err) == cli.Usage:
 		return err
 	case c.isJob, c.isPlain:
 		return err
 	case c.name == "":
 		return hintAtMissingCluster(cmd, err)
-	case c.name == logins.LocalName && join != nil && join.Value.String() != c.NATS: // A settings file has named another.
+	case c.name == logins.LocalName && nats != nil && nats.Value.String() != c.NATS: // A settings file has named another.
 		return err
 	case c.name == logins.LocalName:
 		return cli.WithHint(err, "this was the local cluster")

@@ -19,7 +19,7 @@ func runWithAllFlags(t *testing.T, add func(*cobra.Command), args string) string
 	t.Helper()
 	ask := &cobra.Command{Use: "ask"}
 	var values []*string
-	for _, f := range [][2]string{{"join", clusterVar}, {"realm"}, {"gateway", gatewayVar}, {"registrar", "REGISTRAR_ADDR"}, {"keys", keysVar}} {
+	for _, f := range [][2]string{{"nats", clusterVar}, {"realm"}, {"gateway", gatewayVar}, {"registrar", "REGISTRAR_ADDR"}, {"keys", keysVar}} {
 		values = append(values, ask.Flags().String(f[0], os.Getenv(f[1]), ""))
 	}
 	ask.Flags().String("config", "", "")

@@ -48,7 +48,7 @@ func run(t *testing.T, args string) string {
 	t.Helper()
 	ask := &cobra.Command{Use: "ask"}
 	gateway := ask.Flags().String("gateway", usertext.Env("TANDEM_GATEWAY"), "")
-	join := ask.Flags().String("join", "", "")
+	join := ask.Flags().String("nats", "", "")
 	bearer := cli.AddToken(ask)
 	ask.RunE = func(*cobra.Command, []string) error {
 		var client spy

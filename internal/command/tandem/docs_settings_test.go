@@ -26,20 +26,17 @@ func TestDocs_settings(t *testing.T) {
 	var nodes strings.Builder
 	nodes.WriteString("| flag | in the file, and variable | default | meaning |\n|---|---|---|---|\n")
 	start := find(t, top, "start")
-	for _, flag := range earlier.settings {
+	for _, flag := range settingFlags {
 		start.Flag(flag).Hidden = false
 	}
 	eachFlag(start, func(f *pflag.Flag, flag, byDefault, meaning string) {
 		names := ""
 		for _, k := range node.Keys() {
-			if k.Name == "cluster" {
-				k.Flag = "nats"
-			}
 			if k.Flag == f.Name {
 				names, meaning = "`"+k.Name+"`, `$"+k.Env()+"`", strings.TrimSuffix(meaning, "; also `$"+k.Env()+"`")
 			}
 		}
-		if slices.Contains(earlier.settings, f.Name) {
+		if slices.Contains(settingFlags, f.Name) {
 			flag = ""
 		}
 		nodes.WriteString(testkit.Row(flag, names, byDefault, meaning))

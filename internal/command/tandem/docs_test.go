@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/command/node"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -82,33 +81,9 @@ func TestDocs_commands(t *testing.T) {
 		exits.WriteString(testkit.Row(m[1], "`"+m[2]+"`", prose(m[3])))
 	}
 	generate(t, "commands.md", map[string]string{
-		"index": index.String(), "commands": sections.String(), "exits": exits.String(), "earlier": earlierRows(),
+		"index": index.String(), "commands": sections.String(), "exits": exits.String(),
 		"shared": flagHeader + strings.Join(shared, ""), "formats": "`" + strings.Join(cli.Formats(), "`, `") + "`",
 	})
-}
-
-// earlierRows returns a row of a table for each earlier spelling.
-func earlierRows() string {
-	var b strings.Builder
-	for _, s := range earlier.commands {
-		b.WriteString(testkit.Row("`tandem "+strings.TrimSpace(s.Old+" "+s.Operand)+"`", "`tandem "+s.New+"`"))
-	}
-	for _, f := range earlier.flags {
-		old, now := "`--"+f.old+"` with the URL of NATS", "`--"+f.name+"`"
-		if f.of != nil {
-			old = "`tandem " + f.of[0] + " --" + f.old + "`"
-		}
-		if f.name == "" {
-			now = "`tandem " + f.instead + "`"
-		}
-		b.WriteString(testkit.Row(old, now))
-	}
-	for _, k := range node.Keys() {
-		if slices.Contains(earlier.settings, k.Flag) {
-			b.WriteString(testkit.Row("`--"+k.Flag+"`", "the setting `"+k.Name+"`"))
-		}
-	}
-	return b.String()
 }
 
 // withChildren returns cmd and the commands below it that its help lists.

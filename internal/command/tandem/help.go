@@ -24,6 +24,12 @@ var groups = []struct {
 // commonExecFlags are the flags with which the help of exec begins.
 var commonExecFlags = []string{"json", "stdin", "timeout", "detach", "retries", "label", "env", "send", "fetch", "each"}
 
+// settingFlags are the flags of nodes that help leaves out, because people give them in the settings file.
+var settingFlags = []string{
+	"join-timeout", "max-tasks", "buffer", "max-message", "http-memory", "max-runs", "max-queued", "run-output",
+	"run-memory", "run-log-size", "owner-requests", "owner-runs", "owner-memory", "cancel-grace",
+}
+
 // addOverview makes the help of top fit on one screen. The topic "commands" has the long form.
 func addOverview(top *cobra.Command) {
 	topic := &cobra.Command{Use: "commands", Short: "All commands, with examples"}

@@ -16,16 +16,22 @@ var guesses = map[string][]string{
 	"actors":   {"list", "ls", "find", "get", "pools"},
 	"cancel":   {"stop", "kill"},
 	"check":    {"health", "doctor"},
-	"exec":     {"call", "submit", "enqueue"},
+	"exec":     {"call", "submit", "enqueue", "run"},
 	"explain":  {"why", "describe", "inspect"},
 	"local":    {"up", "init", "dev"},
 	"ps":       {"jobs"},
 	"schedule": {"cron"},
+	"server":   {"serve"},
+	"start":    {"run", "serve"},
+	"evict":    {"declare-dead"},
+
+	"actors wait":     {"wait"},
+	"registrar start": {"serve"},
 }
 
 // argumentHints has the hints for commands whose wrong arguments are probably meant for another command.
 var argumentHints = map[string]string{
-	"run":             "run a job with: tandem exec NAME; or a node with: tandem start",
+	"machines":        "list them with: tandem machines; or drain one with: tandem drain NAME",
 	"server":          "run a Python app with: tandem start MODULE:APP; or a further server with: tandem server --join SERVER",
 	"local":           "give a Python app as --app MODULE:APP, and a program as --pool NAME=COMMAND",
 	"registrar drain": "drain a machine or a node with: tandem drain NAME",
@@ -58,6 +64,12 @@ func fitHints(cmd *cobra.Command) {
 			return err
 		}
 	}
+}
+
+// pathOf returns the words that select cmd, without the name of the program.
+func pathOf(cmd *cobra.Command) string {
+	_, path, _ := strings.Cut(cmd.CommandPath(), " ")
+	return path
 }
 
 // fitToCluster replaces the general advice about a cluster that does not answer. It searches for that as text, because

@@ -10,66 +10,79 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/tandem-actors/tandem/internal/command/cli"
-	"github.com/tandem-actors/tandem/internal/command/node"
-	"github.com/tandem-actors/tandem/internal/command/registrar"
 )
 
-func TestEarlier_commandsExistAndAreHidden(t *testing.T) {
+// foreignCommands has commands of the programs node and registrar, and others that tandem lacks, each with the hint that
+// leads to its own.
+var foreignCommands = map[string]string{
+	"run":                    "td exec or td start?",
+	"serve":                  "td server or td start?",
+	"registrar serve":        "td registrar start?",
+	"registrar list":         "td actors?",
+	"registrar ls":           "td actors?",
+	"registrar find":         "td actors?",
+	"registrar get":          "td actors?",
+	"registrar wait":         "td actors wait?",
+	"registrar nodes":        "td nodes?",
+	"registrar watch":        "td watch?",
+	"registrar status":       "td status?",
+	"registrar check":        "td check?",
+	"registrar evict":        "td evict?",
+	"registrar declare-dead": "td evict?",
+	"registrar backup":       "td backup?",
+	"registrar restore":      "td restore?",
+	"registrar database":     "td database?",
+	"registrar keys":         "td keys?",
+	"registrar version":      "td version?",
+}
+
+func TestForeignCommands_areRefusedWithTheNameOfTandem(t *testing.T) {
 	t.Parallel()
-	top := root(name, "")
-	for _, s := range earlier.commands {
-		for spelling, wantShown := range map[string]bool{s.Old: false, s.New: true} {
-			path, flag, hasFlag := strings.Cut(spelling, " --")
-			cmd := find(t, top, strings.Fields(path)...)
-			isShown := !cmd.Hidden
-			if hasFlag {
-				isShown = isShown && !cmd.Flag(strings.Fields(flag)[0]).Hidden
-			}
-			if isShown != wantShown {
-				t.Errorf("%s is shown: %t, want %t", spelling, isShown, wantShown)
+	for command, hint := range foreignCommands {
+		for _, rest := range []string{"", " x", " --node x"} {
+			if code, got := run(t, strings.Fields(command+rest)...); code != cli.Usage || !strings.Contains(got, "did you mean "+hint) {
+				t.Errorf("%s%s exits %d: %s", command, rest, code, got)
 			}
 		}
 	}
 }
 
-func TestEarlier_programsHaveNoFlagThatTandemLacks(t *testing.T) {
+func TestForeignFlags_areRefused(t *testing.T) {
 	t.Parallel()
-	top, before := root(name, ""), &cobra.Command{Use: name}
-	before.AddCommand(append(node.Commands().Make(""), registrar.Command())...)
-	cli.Walk(before, func(old *cobra.Command) {
-		cmd := find(t, top, strings.Fields(pathOf(old))...)
-		old.Flags().VisitAll(func(f *pflag.Flag) {
-			if now := cmd.Flag(f.Name); now == nil || now.Value.String() != f.Value.String() || now.Shorthand != f.Shorthand {
-				t.Errorf("%s --%s has changed", pathOf(old), f.Name)
-			}
-		})
-	})
-}
-
-func TestEarlier_flagsSetWhatTheirNewNamesDo(t *testing.T) {
-	t.Parallel()
-	for _, flag := range []string{"--join", "--nats"} {
-		if _, got := run(t, "config", flag, "nats://a:1"); !regexp.MustCompile(`cluster +nats://a:1 +` + flag).MatchString(got) {
-			t.Errorf("config %s prints\n%s", flag, got)
+	for args, want := range map[string]string{
+		"machines list":               "list them with: td machines",
+		"machines drain x":            "td drain NAME",
+		"registrar drain --node x":    "unknown flag: --node",
+		"registrar start --join a:1":  "did you mean --peers?",
+		"config --join nats://a:1":    "did you mean --nats?",
+		"exec echo --join nats://a:1": "did you mean --nats?",
+		"start --join nats://a:1":     "give the URL of NATS to --nats",
+		"attach 3f2a91c4 --no-follow": "unknown flag: --no-follow",
+		"ps --quiet":                  "did you mean --output?",
+		"ps -q":                       "unknown shorthand flag",
+	} {
+		if code, got := run(t, strings.Fields(args)...); code != cli.Usage || !strings.Contains(got, want) {
+			t.Errorf("%s exits %d: %s", args, code, got)
 		}
 	}
-	for _, flag := range []string{"--join", "--peers"} {
-		if _, got := run(t, "registrar", "start", flag, "a"); !strings.Contains(got, `--peers "a": not host:port`) {
-			t.Errorf("registrar start %s prints %q", flag, got)
-		}
+}
+
+func TestSettingFlags_setTheirSettings(t *testing.T) {
+	t.Parallel()
+	if _, got := run(t, "config", "--nats", "nats://a:1"); !regexp.MustCompile(`cluster +nats://a:1 +--nats`).MatchString(got) {
+		t.Errorf("config --nats prints\n%s", got)
 	}
 	config := find(t, root(name, "config"), "config")
-	for _, flag := range earlier.settings {
+	for _, flag := range settingFlags {
 		if _, got := run(t, "config", "--"+flag, config.Flag(flag).DefValue); !strings.Contains(got, " --"+flag+"\n") {
 			t.Errorf("--%s is no setting:\n%s", flag, got)
 		}
 	}
 }
 
-func TestEarlier_flagsAreNotInErrorsAboutSettings(t *testing.T) {
+func TestSettingFlags_areNotInErrorsAboutSettings(t *testing.T) {
 	t.Parallel()
 	for _, value := range []string{"0", "many"} {
 		file := filepath.Join(t.TempDir(), "node.yaml")
@@ -82,24 +95,19 @@ func TestEarlier_flagsAreNotInErrorsAboutSettings(t *testing.T) {
 	}
 }
 
-// earlierPattern matches the earlier spellings in a text that calls this program tandem or td.
-var earlierPattern = sync.OnceValue(func() *regexp.Regexp {
-	var commands []string
-	for _, s := range earlier.commands {
-		commands = append(commands, strings.ReplaceAll(s.Old, " ", `\s`))
+// foreignPattern matches the commands and flags that the help of tandem lacks, in a text that calls it tandem or td.
+var foreignPattern = sync.OnceValue(func() *regexp.Regexp {
+	commands := []string{"machines list", "machines drain", "registrar drain --node", "registrar start [^\n`|]*--join", "attach [^\n`|]*--no-follow", "ps [^\n`|]*--quiet"}
+	for command := range foreignCommands {
+		commands = append(commands, strings.ReplaceAll(command, " ", `\s`))
 	}
-	for _, f := range earlier.flags {
-		for _, path := range f.of {
-			commands = append(commands, path+" [^\n`|]*--"+f.old)
-		}
-	}
-	return regexp.MustCompile(`(\b(tandem|td) (` + strings.Join(commands, "|") + `|ps -q)|--(` + strings.Join(earlier.settings, "|") + `)|--join[ =](nats|tls))([^\w-]|$)`)
+	return regexp.MustCompile(`(\b(tandem|td) (` + strings.Join(commands, "|") + `|ps -q)|--(` + strings.Join(settingFlags, "|") + `)|--join[ =](nats|tls))([^\w-]|$)`)
 })
 
 // TestTexts_nameTheRightCommand checks the same for hints.
-func TestEarlier_spellingsAreInNoHelp(t *testing.T) {
+func TestForeignCommands_areInNoHelp(t *testing.T) {
 	t.Parallel()
-	pattern := earlierPattern()
+	pattern := foreignPattern()
 	for _, path := range paths(root(name, "")) {
 		_, help := run(t, append(slices.Clone(path), "--help")...)
 		_, flags := run(t, slices.Concat([]string{cobra.ShellCompRequestCmd}, path, []string{"--"})...)
@@ -112,9 +120,9 @@ func TestEarlier_spellingsAreInNoHelp(t *testing.T) {
 	}
 }
 
-func TestEarlier_spellingsAreOnNoPage(t *testing.T) {
+func TestForeignCommands_areOnNoPage(t *testing.T) {
 	t.Parallel()
-	pattern := earlierPattern()
+	pattern := foreignPattern()
 	for _, glob := range []string{"README.md", "docs/*.md", "examples/*/*.md", "clients/*/README.md", "helm/*/README.md"} {
 		pages, _ := filepath.Glob("../../../" + glob) // The patterns are valid.
 		for _, page := range pages {
@@ -122,8 +130,7 @@ func TestEarlier_spellingsAreOnNoPage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			text, _, _ := strings.Cut(string(data), "\n## Earlier names\n")
-			if found := pattern.FindAllString(text, -1); found != nil && filepath.Base(page) != "upgrades.md" {
+			if found := pattern.FindAllString(string(data), -1); found != nil && filepath.Base(page) != "upgrades.md" {
 				t.Errorf("%s has %q", page, found)
 			}
 		}

@@ -87,7 +87,7 @@ func root(name, only string) *cobra.Command {
 	saved.AddFallback(cmd)
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
-		case "run", "config":
+		case "config":
 			saved.AddLocalFallback(sub)
 		case "exec":
 			cli.LeadWith(sub, commonExecFlags...)
@@ -103,7 +103,7 @@ func root(name, only string) *cobra.Command {
 			}
 		}
 	}
-	cli.Walk(cmd, hideEarlier)
+	cli.Walk(cmd, func(cmd *cobra.Command) { cli.HideFlags(cmd, settingFlags...) })
 	cli.Walk(cmd, fitHints)
 	if only == "" {
 		addOverview(cmd)

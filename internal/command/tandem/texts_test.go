@@ -20,10 +20,11 @@ import (
 // leadIns are the words of prose after which our texts name a command. After other words, node and registrar are nouns.
 var leadIns = []string{"and", "but", "by", "current", "for", "or", "run", "see", "use", "when", "which", "with"}
 
-// withEarlierNames are the files with tables of commands, and with help that only the programs node and registrar show.
-var withEarlierNames = []string{
-	"../../command/cli/spellings.go", "../../command/tandem/names.go", "../../command/node/root.go", "../../command/registrar/root.go",
-}
+// ofNodeAndRegistrar are the files with help that only the programs node and registrar show.
+var ofNodeAndRegistrar = []string{"../../command/node/root.go", "../../command/registrar/root.go"}
+
+// onlyOfRegistrar are the functions that make the commands which only the program registrar has.
+var onlyOfRegistrar = []string{"listCommand", "findCommand", "getCommand", "evictCommand", "declareDeadCommand", "drainCommand"}
 
 // A text must name a command as users of tandem type it. A command's own text must also go through cli.Named.
 func TestTexts_nameTheRightCommand(t *testing.T) {
@@ -37,7 +38,7 @@ func TestTexts_nameTheRightCommand(t *testing.T) {
 			return filepath.SkipDir
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil
-		case slices.Contains(withEarlierNames, filepath.ToSlash(path)):
+		case slices.Contains(ofNodeAndRegistrar, filepath.ToSlash(path)):
 			return nil
 		}
 		files++
@@ -85,6 +86,9 @@ func mistakesIn(t *testing.T, path string, source any) (mistakes []string) {
 	}
 	isCommand := strings.Contains(filepath.ToSlash(path), "/command/")
 	ast.PreorderStack(file, nil, func(n ast.Node, above []ast.Node) bool {
+		if f, ok := n.(*ast.FuncDecl); ok && file.Name.Name == "registrar" && slices.Contains(onlyOfRegistrar, f.Name.Name) {
+			return false
+		}
 		literal, ok := n.(*ast.BasicLit)
 		if !ok || literal.Kind != token.STRING {
 			return true
@@ -121,8 +125,8 @@ var mention = regexp.MustCompile(`(\w*)(^|[^\w-])(tandem|node|registrar)[ \n]([\
 // mistakeIn returns what is wrong with the commands in text, or "". isNamed says that text goes through cli.Named, and
 // isCommand that it belongs to a command.
 func mistakeIn(text string, isNamed, isCommand bool) string {
-	if found := earlierPattern().FindString(text); isNamed && found != "" {
-		return fmt.Sprintf("%q is an earlier spelling", found)
+	if found := foreignPattern().FindString(text); isNamed && found != "" {
+		return fmt.Sprintf("%q is not in the help of tandem", found)
 	}
 	for _, m := range mention.FindAllStringSubmatch(text, -1) {
 		before, gap := strings.ToLower(m[1]), m[2]

@@ -25,7 +25,7 @@ func (c *Config) Check() (flag string, err error) {
 		return "realm", err
 	}
 	if err := CheckURL("--nats", c.URL); err != nil {
-		return "join", err
+		return "nats", err
 	}
 	for flag, d := range map[string]time.Duration{"cancel-grace": c.CancelGrace, "join-timeout": c.JoinTimeout} {
 		if d <= 0 {

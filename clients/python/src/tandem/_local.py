@@ -35,7 +35,7 @@ class Cluster:
     dashboard = ""
     """The URL of its dashboard."""
     address = ""
-    """What the commands take as --join, or as $TANDEM_CLUSTER."""
+    """What the commands take as --nats, or as $TANDEM_CLUSTER."""
 
     _stop: contextlib.ExitStack | None = None
 
