@@ -4,8 +4,10 @@ package e2e_test
 
 import (
 	"archive/zip"
+	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -70,4 +72,50 @@ func TestPast_opensWhatAReleaseHasWritten(t *testing.T) {
 		t.Errorf("a repeated start gets %s", got)
 	}
 	c.check(exchange(soon(t), "GET", r.HTTP+"/healthz", ""))
+}
+
+// Release 0.7.0 (fc6a13c2) has written the archive, on a host "a" without hardware ids. Never change it. Its keys belong
+// to no other cluster. It has the state of a server and of the machine b, the run logs of b, the saved cluster of ann, and
+// the progress of a batch. clustertest/queue_stored_test.go describes the work. The run "undelivered" has ended while the
+// server was frozen, and then both processes were killed.
+func TestPast_goesOnWithTheStateOfARelease(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	in := func(name string) string { return filepath.Join(dir, name) }
+	archive, err := zip.OpenReader("testdata/state/fc6a13c2.zip")
+	succeed(t, err)
+	defer archive.Close()
+	succeed(t, os.CopyFS(dir, archive))
+	succeed(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o700) }))
+	admin := newLoneTandem(t, "").withHome()
+	ann, machine := admin.withHome(), admin.withHome()
+	ann.env = append(ann.env, "HOME="+in("laptop"))
+
+	// The stored ports are the usual ones, which another program may have.
+	server := admin.start(append([]string{"server", "--state-dir", in("server"), "--history-age=36500d"}, freePorts...)...)
+	address := server.prints(1, `dashboard +https://(\S+)`)[1]
+	ann.expect(0, `\nwork +\* +https://127.0.0.1:8400/gateway`, "clusters")
+	ann.expect(0, `current cluster`, "login", address) // It takes the saved token and authority.
+	ann.expect(0, `(?s)ann +observe,call,cancel,admin +valid.*bob +call,observe +revoked`, "token", "list")
+	ann.await(`(?m)^a-server +up +server .*\nb +\S+ +own .* sh\nshop +absent,cordoned +own `, "machines")
+	ann.await(`(?s)leap +ann +0 3 29 2 \*.*floats +shop +0 0 29 2 \*`, "schedule", "list")
+	if owners, _ := os.ReadFile(in("server/keys/owners")); !strings.Contains(string(owners), "\nshop\n") {
+		t.Errorf("the owners of machines are %q", owners)
+	}
+
+	machine.start("join", address, "--name=b", "--state-dir", in("node"), "--run-log-dir", in("logs"), "--pool=sh=sh -c").prints(1, `"joined the cluster"`)
+	var undelivered journal.Run
+	succeed(t, json.Unmarshal([]byte(ann.await(`\{.*"state":"ok".*`, "runs", "--label=undelivered", "-o", "jsonl")[0]), &undelivered))
+	ann.await(`^begun\nended\n$`, "logs", undelivered.ID.String())
+	succeed(t, os.WriteFile(in("list"), []byte("a\nb\n"), 0o600))
+	ann.expect(0, `^\S+ exec sh -- 'echo b; test b = a'\n1 job would be skipped`,
+		"exec", "sh", "--each", in("list"), "--results", in("progress"), "--dry-run", "--", "echo {}; test {} = a")
+
+	const keyed = "0b0e7f52-6a3c-4d5e-8f10-2a4b6c8d0e1f"
+	ann.expect(0, keyed, "exec", "--queue", "--label=keyed", "--id", keyed, "sh", "--", "echo paid")
+	if _, _, code := ann.run("exec", "--queue", "--label=keyed", "--id", keyed, "sh", "--", "echo other"); code == 0 {
+		t.Error("another request has got the run with that id")
+	}
+	ann.await(`^tick\n$`, "logs", ann.expect(0, ``, "schedule", "run", "leap"))
+	admin.withHome().start("join", address, "--name=c", "--token-file", in("join-token"), "--pool=true=true").prints(1, `"joined the cluster"`)
 }
