@@ -78,7 +78,7 @@ func TestServer_E9_showsABroughtCertificateOnlyToOthers(t *testing.T) {
 		"a client of the address":     {new(tls.Config), false},
 		"a client of another cluster": {&tls.Config{NextProtos: Pin("OTHER").Protocols()}, false},
 		"a client of another name":    {&tls.Config{ServerName: "b.example"}, true},
-		"a machine of release 0.4":    {&tls.Config{ServerName: "a.example", MinVersion: tls.VersionTLS13}, true},
+		"a client of TLS 1.3 alone":   {&tls.Config{ServerName: "a.example", MinVersion: tls.VersionTLS13}, false},
 	} {
 		if isOwn := c.Pin.IssuerOf(shown(want.hello).PeerCertificates) != nil; isOwn != want.isOwn {
 			t.Errorf("%s gets the cluster's certificate: %t", name, isOwn)

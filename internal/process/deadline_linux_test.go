@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -109,17 +110,16 @@ func TestDeadline_concernsOneProgramOfALastingShim(t *testing.T) {
 	}
 }
 
-func TestFeatures_replacesAShimThatLacksFeatures(t *testing.T) {
+func TestFeatures_refusesAShimThatLacksFeatures(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "shim")
 	t.Setenv(shimVar, path)
-	const of050 = shim.Usage + "; it holds and restricts one program at a time, until its first deadline, also a forked one"
-	const of060 = of050 + ", and passes on a lock"
-	for usage, want := range map[string]features{of050: {shim: self, outdated: path}, of060: {shim: self, outdated: path}, shim.FullUsage: {shim: path}} {
+	shorter, _, _ := strings.Cut(shim.Usage, ", and passes on a lock")
+	for usage, want := range map[string]string{shorter: "", shim.Usage: path} {
 		if err := os.WriteFile(path, fmt.Appendln(nil, usage), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := detectFeatures(); got.shim != want.shim || got.outdated != want.outdated || err != nil {
-			t.Errorf("with %q: %+v, %v; want %+v", usage, got, err, want)
+		if got, err := detectFeatures(); got.shim != want || (err == nil) != (want != "") {
+			t.Errorf("with %q: %+v, %v; want %q", usage, got, err, want)
 		}
 	}
 }

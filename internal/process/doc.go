@@ -16,7 +16,7 @@
 // are never needed. See internal/process/shim for the protocol.
 //
 // The shim is a small binary named "shim" beside this program, or the one that
-// $TANDEM_SHIM names. Without either, or with one of an earlier release, this program starts itself as the shim.
+// $TANDEM_SHIM names. Without either, this program starts itself as the shim.
 //
 // A shim has one tree at a time. After a program whose standard streams are all pipes of the caller, it waits a few
 // seconds for another one with the same [Restrictions], because a new shim costs more than many programs do.

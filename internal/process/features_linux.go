@@ -20,9 +20,8 @@ const shimVar = "TANDEM_SHIM"
 // features describes what this machine offers to contain trees. The kernel and the files do not change while a
 // process runs, so they are detected once.
 type features struct {
-	shim     string // the path of the shim
-	outdated string // see OutdatedShim
-	groups   string // the control group below which trees get theirs; empty if there is none
+	shim   string // the path of the shim
+	groups string // the control group below which trees get theirs; empty if there is none
 }
 
 var findFeatures = sync.OnceValues(detectFeatures)
@@ -33,20 +32,10 @@ func detectFeatures() (features, error) {
 		return features{}, err
 	}
 	m := features{shim: path, groups: ownGroup()}
-	if path != self && !contains(path, shim.FullUsage) {
-		m.shim, m.outdated = self, path
-	}
 	if !m.groupsWork() {
 		m.groups = ""
 	}
 	return m, nil
-}
-
-// OutdatedShim returns the path of the installed shim if that is of an earlier release, and otherwise "". Such a shim
-// lacks features, so this program starts itself in its place.
-func OutdatedShim() string {
-	m, _ := findFeatures() // StartTree returns the error.
-	return m.outdated
 }
 
 // shimPath returns the path in $TANDEM_SHIM, or else the file "shim" beside this program, or else this program

@@ -56,7 +56,7 @@ func openLocked(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Earlier helpers for Python open each file anew in a forked worker, which may have another user.
+	// Whatever the umask is, a node of another user must be able to open the file.
 	_ = f.Chmod(0o444) // If another user has made the file, it has that mode already.
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: int64(baseTag), Len: 1}); err != nil {
 		closeAll(f)

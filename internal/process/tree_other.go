@@ -159,9 +159,5 @@ func (t *Tree) AddLoneDeadline(id uint64, at Instant) error {
 // RemoveDeadline does nothing, because [Tree.AddDeadline] keeps no deadline here.
 func (t *Tree) RemoveDeadline(uint64) {}
 
-// OutdatedShim returns "", because these systems have no shims. On Linux, it returns the path of an installed shim that
-// is too old.
-func OutdatedShim() string { return "" }
-
 // IsShimSignaled returns false, because these systems have no shims.
 func (t *Tree) IsShimSignaled() bool { return false }

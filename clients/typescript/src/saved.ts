@@ -67,7 +67,7 @@ export function choose(url: string | URL | undefined, use: string | undefined, h
   }
   const name = variable("TANDEM_USE");
   // A pool sets "local" for clients of earlier releases.
-  if (variable("TANDEM_JOB_NO_LOGIN") && (!name || name === localName)) return withoutLogin(hasToken);
+  if (variable("TANDEM_JOB_NO_LOGIN") && !name) return withoutLogin(hasToken);
   const found = name ? named(name, "$TANDEM_USE") : (local() ?? current());
   if (found) return found;
   throw new TypeError("no gateway: run `tandem local` or `tandem login`, pass a url, or set $TANDEM_GATEWAY");

@@ -183,7 +183,7 @@ test("a client that cannot reach the local cluster takes the next one, but no sa
 
 test("a function that returns no token gives a job no login", async (t) => {
   const gateway = await listening(t, http.createServer(mock));
-  Object.assign(process.env, { TANDEM_JOB_NO_LOGIN: "1", TANDEM_USE: "local" });
+  Object.assign(process.env, { TANDEM_JOB_NO_LOGIN: "1" });
   for (const announce of [() => save({ a: { gateway, token: secret } }), () => local({ gateway, token: secret, keys: "/k" })]) {
     announce();
     assert.equal(await new Client({ token: () => undefined }).call("a/b"), "none");

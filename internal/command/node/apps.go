@@ -43,7 +43,7 @@ type imported struct {
 	settings      settings.List
 	tools         []string // their names
 	announcements []value.JSON
-	codes         []*appcode.Code          // Older Python packages report none.
+	codes         []*appcode.Code
 	codeOf        map[string]*appcode.Code // by pool
 }
 

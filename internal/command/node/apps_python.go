@@ -134,7 +134,7 @@ func (p python) readSettings(app string, exit process.Exit, out []byte, explanat
 	}
 	// Python quotes the names of other modules.
 	if strings.Contains(explanation, "No module named tandem") {
-		return nil, code, cli.Errorf(cli.Failed, hintInstall, "app %s: Python %v lacks the package tandem-actors, or has one from before apps", app, p)
+		return nil, code, cli.Errorf(cli.Failed, hintInstall, "app %s: Python %v lacks the package tandem-actors", app, p)
 	}
 	if explanation == "" {
 		return nil, code, cli.Errorf(cli.Failed, hintInstall, "app %s: Python %v has printed no settings: %v", app, p, exit)

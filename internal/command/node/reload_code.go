@@ -58,9 +58,6 @@ func (l *reloader) findCode(o *options, isFresh bool) loadedCode {
 
 // watchCode begins to watch the code with which the node starts, and makes jobs wait while changed code loads.
 func (l *reloader) watchCode(o *options) error {
-	if len(o.apps.codes) < len(o.apps.names) {
-		return cli.Errorf(cli.Usage, "update the Python package, see docs/install.md; or leave out --reload", "--reload: the Python package is too old to name the files of an app")
-	}
 	if len(l.code.all) == 0 {
 		return cli.Errorf(cli.Usage, "add --app, or a pool with a command like [node, worker.mjs]", "--reload: there is no code to watch")
 	}

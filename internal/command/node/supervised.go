@@ -31,7 +31,7 @@ type addresses struct {
 	Gateway   string `json:"gateway"`
 	Dashboard string `json:"dashboard"`
 	Cluster   string `json:"cluster"`
-	Owner     string `json:"owner"` // That of requests without a token. Earlier releases have none, and ignore tokens.
+	Owner     string `json:"owner"` // That of requests without a token.
 }
 
 // A supervised is a local cluster that belongs to a program. All of its parts run in this process, because that starts

@@ -356,7 +356,7 @@ func (s *snapshot) countNodes() string {
 
 // describeContext returns the line for one context.
 func describeContext(c httpapi.Running, now time.Time) string {
-	text := fmt.Sprintf("%s %s  for %s  %v", squeeze(c.Endpoint), journal.Short(c.ID()), shownText(c.Opener.String()), max(0, now.Sub(c.Since)).Round(100*time.Millisecond))
+	text := fmt.Sprintf("%s %s  for %s  %v", squeeze(c.Endpoint), journal.Short(c.Job), shownText(c.Opener.String()), max(0, now.Sub(c.Since)).Round(100*time.Millisecond))
 	if !c.Canceller.IsZero() {
 		text += fmt.Sprintf("  canceled by %s: %s", shownText(c.Canceller.String()), shownText(c.Reason))
 	}

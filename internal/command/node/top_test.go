@@ -24,8 +24,8 @@ func TestTop_drawsWhatRunsWhere(t *testing.T) {
 		nodes:  httpapi.Nodes{Nodes: []discovery.NodeRecord{{Node: a, State: discovery.StateUp, Version: "9.0.0"}, {Node: b, State: discovery.StateSuspect, Reason: "no answer"}}},
 		actors: httpapi.Actors{Total: 3, Actors: []discovery.Record{{Entry: discovery.Entry{Actor: echo}}}},
 		contexts: httpapi.Contexts{Total: 2, Silent: []identity.NodeID{b}, Contexts: []httpapi.Running{
-			{Context: id(5), Actor: echo, Endpoint: "run", Opener: gone, Since: now.Add(-1500 * time.Millisecond)},
-			{Context: id(6), Actor: gone, Endpoint: "run", Opener: echo, Since: now.Add(time.Hour), Canceller: echo, Reason: "enough"},
+			{Job: id(5), Actor: echo, Endpoint: "run", Opener: gone, Since: now.Add(-1500 * time.Millisecond)},
+			{Job: id(6), Actor: gone, Endpoint: "run", Opener: echo, Since: now.Add(time.Hour), Canceller: echo, Reason: "enough"},
 		}, Pools: []journal.Pool{{Actor: echo, Workers: 4, Busy: 1, Idle: 3, Failed: 2}}, Names: []httpapi.PoolName{
 			{Name: "transcode", Nodes: 3, Workers: 12, Busy: 12, Waiting: 52}, {Name: "x\x1b[2J", Nodes: 2, Workers: 2, Busy: 1, Idle: 1, Waiting: 1},
 		}},

@@ -29,7 +29,7 @@ func (s *snapshot) workLines() []string {
 		}
 		return p.LastHour.Ended
 	}
-	// Registrars of earlier releases send no type, and know too little of Go actors.
+	// A name without a type has only a queue, or a node that has never answered.
 	isIdle := func(p httpapi.NamedPool) bool {
 		return p.Type == "" || !p.Uncounted && int64(p.Running+p.Waiting)+ended(p) == 0
 	}

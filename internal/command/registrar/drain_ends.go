@@ -16,7 +16,7 @@ import (
 // A node sends its last events after it has left the registry. These say how long drain waits for them.
 const (
 	outcomeWait      = 30 * time.Second
-	shortOutcomeWait = 2 * time.Second // if the node has announced no outcome, as those up to release 0.5 never do
+	shortOutcomeWait = 2 * time.Second // if the node has announced no outcome, as one without entities does not
 )
 
 // An endCheck finds out how the actors of a drained node have ended; see [work.StopID].

@@ -21,12 +21,12 @@ func TestDrain_takesNoSilenceForACleanEnd(t *testing.T) {
 		want         string
 		warns        bool
 	}{
-		"late success":    {first: "running", later: work.StopClean, want: "<nil>"},
-		"late failure":    {first: "running", later: work.StopFailed, want: "failed at their end"},
-		"lost outcome":    {first: "running", later: "unknown", want: "it is unknown"},
-		"lost journal":    {first: "running", want: "it is unknown"},
-		"no registrar":    {err: errors.New("refused"), want: "refused"},
-		"earlier release": {want: "<nil>", warns: true},
+		"late success": {first: "running", later: work.StopClean, want: "<nil>"},
+		"late failure": {first: "running", later: work.StopFailed, want: "failed at their end"},
+		"lost outcome": {first: "running", later: "unknown", want: "it is unknown"},
+		"lost journal": {first: "running", want: "it is unknown"},
+		"no registrar": {err: errors.New("refused"), want: "refused"},
+		"no outcome":   {want: "<nil>", warns: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, hasWarned := time.Now(), false

@@ -19,7 +19,7 @@ import (
 )
 
 // showKeysCommand returns keys show. The chart's Job runs it on the mounted Secret, and asks by a variable to create that
-// Secret if it is missing. A new command or flag would fail in the images of earlier releases even if the Secret exists.
+// Secret if it is missing.
 func showKeysCommand() *cobra.Command {
 	cmd := keysStep("show", "Show fingerprints of the keys that are used and accepted", func(string) error { return nil }, "")
 	showKeys := cmd.RunE

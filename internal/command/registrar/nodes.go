@@ -14,8 +14,7 @@ func nodesCommand() *cobra.Command {
 		Short: "List nodes, with suspect and recently evicted ones",
 		Long: `List nodes, with suspect and recently evicted ones. A node gets a new uuid each
 time it starts. A draining node takes no new work; in JSON and YAML, its state is
-"up" and "draining" is true. The version is unknown if the node or the registrar is of
-a release before 0.4.0.
+"up" and "draining" is true.
 
 -o wide also asks the nodes to which others they are connected directly, without NATS.`,
 	}

@@ -27,7 +27,7 @@ func TestLists_showVersions(t *testing.T) {
 	}
 	for _, old := range []cli.Table{nodes{Nodes: []discovery.NodeRecord{{}}}.Table(), members{Registrars: []httpapi.Peer{{}}}.Table()} {
 		if got := old.Rows[0][slices.Index(old.Header, "VERSION")]; got != "unknown" {
-			t.Errorf("an earlier release has the version %q, want unknown", got)
+			t.Errorf("a record without a version shows %q, want unknown", got)
 		}
 	}
 }

@@ -57,14 +57,13 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 		answer any
 		want   string
 	}{
-		"lasting":         {queue.Status{Queues: waiting, IsDurable: true}, ""},
-		"in memory":       {queue.Status{Queues: waiting}, "--state-dir"},
-		"nearly full":     {queue.Status{Bytes: 95, MaxBytes: 100}, "warning: the queue is 95 % full"},
-		"on hold":         {queue.Status{Queues: []queue.Queue{{Held: 1}}}, "warning: runs are on hold"},
-		"failing runs":    {queue.Status{Queues: []queue.Queue{{Failing: []string{"n"}}}}, "warning: runs fail"},
-		"no dispatcher":   {web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "none"), "no registrar serves the queue"},
-		"earlier release": {web.Problemf(http.StatusNotFound, "no-operation", "none"), ""},
-		"beside one":      {web.Problemf(http.StatusNotImplemented, "old-registrars", "none"), ""},
+		"lasting":       {queue.Status{Queues: waiting, IsDurable: true}, ""},
+		"in memory":     {queue.Status{Queues: waiting}, "--state-dir"},
+		"nearly full":   {queue.Status{Bytes: 95, MaxBytes: 100}, "warning: the queue is 95 % full"},
+		"on hold":       {queue.Status{Queues: []queue.Queue{{Held: 1}}}, "warning: runs are on hold"},
+		"failing runs":  {queue.Status{Queues: []queue.Queue{{Failing: []string{"n"}}}}, "warning: runs fail"},
+		"no dispatcher": {web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "none"), "no registrar serves the queue"},
+		"no queue":      {web.Problemf(http.StatusNotImplemented, "old-registrars", "none"), ""},
 	} {
 		got := checkQueue(t, c.answer)
 		found := got.Registrars[0].findings()

@@ -1,6 +1,6 @@
 package registrar
 
-// The chart sets these variables. They are not flags, which the images of earlier releases would refuse.
+// Only the chart sets these, so they are variables, which no help lists.
 const (
 	handoverVar       = "TANDEM_HANDOVER"        // See [daemon.Config].Handover.
 	handoverServerVar = "TANDEM_HANDOVER_SERVER" // A host:port, where serve runs a handover server in place of a registrar.

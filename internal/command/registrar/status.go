@@ -59,8 +59,8 @@ Exits with code 0 if all are well, and with code 1 if not. Registrars that
 Each registrar tries the ports of the others. The check also fails for dead
 registrars, nodes that run but do not reach NATS, files of tokens, state or
 history that cannot be used, too few live voters, a queue that no
-registrar serves, unknown runs that hold up their group or batch, a certificate
-that is about to expire, and registrars and nodes of a release that is too old.
+registrar serves, unknown runs that hold up their group or batch, and a certificate
+that is about to expire.
 
 Warnings fail the check only with --strict. They are about a history that has
 lost records or is shorter than asked, clocks that differ, registrars that do
@@ -123,7 +123,7 @@ type checkResult struct {
 	API        string            `json:"api"`
 	Healthy    bool              `json:"healthy"`
 	Registrars []registrarHealth `json:"registrars"`
-	Unchecked  []string          `json:"unchecked,omitempty"` // Names of registrars that the others cannot ask, as those of earlier releases.
+	Unchecked  []string          `json:"unchecked,omitempty"` // Names of registrars that the others cannot ask.
 }
 
 // A registrarHealth is the result of checking one registrar.
@@ -157,13 +157,6 @@ func (s *registrarHealth) describe(status httpapi.Status, reach httpapi.Reach, q
 	s.Reason = strings.Join(problems, "; ")
 	s.Healthy = s.Reason == ""
 	s.Warnings = slices.Concat(status.Warnings, finding.Texts(queued.warnings()))
-	// A registrar that sends findings has one for each text.
-	if len(reach.Findings) == 0 {
-		reach.Findings = finding.OfEarlier(reach.Problems...)
-	}
-	if len(status.Findings) == 0 {
-		status.Findings = append(finding.OfEarlier(faults(status)...), finding.AsWarnings(finding.OfEarlier(status.Warnings...))...)
-	}
 	s.found = faultsFirst(slices.Concat(reach.Findings, status.Findings, queued.faults(), queued.warnings()))
 }
 

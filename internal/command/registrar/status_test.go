@@ -69,7 +69,7 @@ func TestCheck_namesOnlyThoseUncheckedThatNobodyCouldAsk(t *testing.T) {
 		return registrarHealth{Name: name, id: identity.UUID{name[0]}, isUnchecked: isUnchecked}
 	}
 	c := checkResult{Registrars: []registrarHealth{registrar("a", false), registrar("b", false)}}
-	c.addOthers([][]registrarHealth{ // a is of an earlier release, and so is d.
+	c.addOthers([][]registrarHealth{ // a can ask nobody, and nobody can ask d.
 		{registrar("b", true), registrar("c", true), registrar("d", true)},
 		{registrar("a", true), registrar("c", false), registrar("d", true)},
 	})

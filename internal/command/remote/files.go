@@ -203,7 +203,7 @@ func (e *execution) explainFiles(err error) error {
 	case pool.IsBadRequest(err), hasCode(err, job.CodeBadRequest):
 		return cli.Errorf(cli.Usage, "", "%w", err)
 	case errors.Is(err, cluster.ErrNoEndpoint), hasCode(err, job.CodeEndpointNotFound):
-		return cli.Errorf(cli.NotFound, flags+` need a pool with "protocol: lines", on a node of this release`, "%w", err)
+		return cli.Errorf(cli.NotFound, flags+` need a pool with "protocol: lines"`, "%w", err)
 	}
 	return err
 }

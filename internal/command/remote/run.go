@@ -204,7 +204,7 @@ func isUnreachable(err error) bool {
 
 const (
 	hintRuns      = "list the runs with: tandem runs"
-	hintNoManager = "start a node of this release with: tandem start"
+	hintNoManager = "start a node with: tandem start"
 )
 
 // HintDigits is the hint for an id that several things have.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/user/logins"
 )
 
@@ -26,7 +27,7 @@ func TokenForMove(name string) (token string, registrars []string) {
 	}
 	c, isSaved := all.Clusters[name]
 	if !isSaved {
-		c = all.Clusters[cmp.Or(usedName(), all.Current)]
+		c = all.Clusters[cmp.Or(usertext.Env(useVar), all.Current)]
 	}
 	return c.Token, c.Registrars
 }

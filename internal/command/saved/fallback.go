@@ -134,7 +134,7 @@ func NamesOther(authority string) bool {
 	if err != nil || len(AddressVars()) > 0 {
 		return err == nil
 	}
-	c, err := all.Find(cmp.Or(usedName(), all.Current))
+	c, err := all.Find(cmp.Or(usertext.Env(useVar), all.Current))
 	return err == nil && c.CA != authority
 }
 
@@ -167,7 +167,7 @@ func chooseFor(cmd *cobra.Command) (c choice, err error) {
 		}
 		return c, followGateway(cmd)
 	}
-	name = usedName()
+	name = usertext.Env(useVar)
 	c, err = choose(name)
 	switch {
 	case name != "":

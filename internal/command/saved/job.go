@@ -22,15 +22,6 @@ const hintCalls = "name the actors that the job calls in the setting calls of it
 // hasNoLogin reports whether this process belongs to a pool whose settings name no saved cluster.
 func hasNoLogin() bool { return os.Getenv(grant.EnvNoLogin) != "" }
 
-// usedName returns the cluster that $TANDEM_USE names, unless a pool has set it only for clients of earlier releases.
-func usedName() string {
-	name := usertext.Env(useVar)
-	if name == logins.LocalName && hasNoLogin() {
-		return ""
-	}
-	return name
-}
-
 // withoutLogin returns c for a job, which may use the address and the authority of a login, but not its rights. A local
 // cluster without keys has no logins.
 func (c *choice) withoutLogin(cmd *cobra.Command) (choice, error) {

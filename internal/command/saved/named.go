@@ -80,7 +80,7 @@ func useNamedLocal(cmd *cobra.Command) (ok bool, err error) {
 		return false, nil
 	}
 	defaults := map[string][]string{"nats": {l.NATS}, "realm": {l.Realm}, "registrar": l.Registrars}
-	// Only gateways check tokens. The variable, or a cluster of release 0.6.0, may say localhost. The gateway then listens
+	// Only gateways check tokens. The variable may say localhost. The gateway listens
 	// only on IPv4, and another program may have its port on IPv6.
 	if flags.Changed("token-file") || usertext.Env(gatewayVar) != "" {
 		defaults["gateway"] = []string{plainURL(l.Gateway)}

@@ -1,11 +1,9 @@
 package pool
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	jobs "github.com/tandem-actors/tandem/internal/job"
 )
@@ -17,7 +15,7 @@ func TestLogins_areOnlyForPoolsThatNameOne(t *testing.T) {
 		cfg        Config
 		args, want string
 	}{
-		{Config{}, "", "TANDEM_USE=local TANDEM_JOB_NO_LOGIN=1"},
+		{Config{}, "", "TANDEM_JOB_NO_LOGIN=1"},
 		{Config{Calls: []string{"a"}}, "", "TANDEM_JOB_NO_LOGIN=1"},
 		{Config{Env: map[string]string{"TANDEM_TOKEN": "own"}}, "", "TANDEM_JOB_NO_LOGIN=1"},
 		{Config{Env: use}, "--user x", ""},
@@ -25,20 +23,9 @@ func TestLogins_areOnlyForPoolsThatNameOne(t *testing.T) {
 		{Config{Env: use}, "x --use boss", "TANDEM_JOB_NO_USE=1"},
 		{Config{Env: use}, "--use=boss", "TANDEM_JOB_NO_USE=1"},
 	} {
-		if got := tt.cfg.loginEnv(0, strings.Fields(tt.args), true); !slices.Equal(got, strings.Fields(tt.want)) {
+		if got := tt.cfg.loginEnv(0, strings.Fields(tt.args)); !slices.Equal(got, strings.Fields(tt.want)) {
 			t.Errorf("env %v, calls %q, arguments %q: got %q, want %q", tt.cfg.Env, tt.cfg.Calls, tt.args, got, tt.want)
 		}
-	}
-}
-
-func TestLogins_leaveOldClientsTheDefaultPortsWhileNoneIsSaved(t *testing.T) {
-	dir := t.TempDir()
-	t.Setenv("XDG_CONFIG_HOME", dir)
-	if got := (Config{}).loginEnv(0, nil, hasSavedClusters()); slices.Contains(got, "TANDEM_USE=local") {
-		t.Errorf("without a login: got %q", got)
-	}
-	if err := os.CopyFS(dir, fstest.MapFS{"tandem/clusters.json": {}}); err != nil || !hasSavedClusters() {
-		t.Errorf("a login is not found, %v", err)
 	}
 }
 

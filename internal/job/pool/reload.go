@@ -82,7 +82,7 @@ func (s *settings) workerCommand(slot int, more ...string) process.Command {
 		c.Env = append(c.Env, grant.EnvGateway+"="+s.gateway, envLends+"=1")
 	}
 	// Keep jobs from using the saved logins of the node's user.
-	c.Env = append(c.Env, s.loginEnv(slot, more, hasSavedClusters())...)
+	c.Env = append(c.Env, s.loginEnv(slot, more)...)
 	c.Restrictions = s.rights
 	return c
 }

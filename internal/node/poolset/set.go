@@ -26,7 +26,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/secrets"
 	"github.com/tandem-actors/tandem/internal/job/tied"
-	"github.com/tandem-actors/tandem/internal/process"
 )
 
 // slotTimeout is how long a reload waits for the jobs that occupy a slot which a new worker needs.
@@ -137,11 +136,6 @@ func (s *Set) Start(ctx context.Context, configs Configs) (err error) {
 		if s.waits, err = lend.Provide(n, s.TakeLent); err != nil {
 			return err
 		}
-	}
-	if len(configs) > 0 && process.OutdatedShim() != "" {
-		// Log: The shim `program` lacks features of this release, so the node starts itself in its place, which takes
-		// more memory. Install the shim of this release.
-		s.log.Warn("shim is of an earlier release", slog.String("program", process.OutdatedShim()))
 	}
 	register := s.Register
 	if register == nil {

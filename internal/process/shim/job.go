@@ -24,12 +24,8 @@ import (
 const Name = "tandem-shim/1"
 
 // Usage is the message of a shim that is started by hand. A file that contains this text is a shim of this
-// version.
-const Usage = Name + " is started by programs that use Tandem, not by hand"
-
-// FullUsage is the whole message. A file with only a part of it is the shim of an earlier release, which lacks
-// features. Programs of earlier releases look for such parts, so the text may only grow at its end.
-const FullUsage = Usage + "; it holds and restricts one program at a time, until its first deadline, also a forked one, and passes on a lock, and reports its signals, and hides files"
+// version, so the text must change when the protocol does.
+const Usage = Name + " is started by programs that use Tandem, not by hand; it holds and restricts one program at a time, until its first deadline, also a forked one, and passes on a lock, and reports its signals, and hides files"
 
 // A Job describes the program that a shim runs. The host passes it as command-line arguments.
 //
@@ -84,7 +80,7 @@ func (j Job) Argv() []string {
 	return append(argv, j.Args...)
 }
 
-var errUsage = errors.New(FullUsage)
+var errUsage = errors.New(Usage)
 
 // maxFiles is the largest Job.Files.
 const maxFiles = 1024
@@ -133,8 +129,7 @@ func parse(argv []string) (Job, error) {
 const End = 0
 
 // Linger orders a shim to let the rest of the tree go on for LingerTime after the program has ended. The
-// host writes it before it starts the shim. Shims of earlier releases take it for a signal that does not
-// exist, so they still work.
+// host writes it before it starts the shim.
 const (
 	Linger     = 0xFF
 	LingerTime = time.Second

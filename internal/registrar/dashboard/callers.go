@@ -33,7 +33,7 @@ type callerList struct {
 // nodeCounts is the answer of one node.
 type nodeCounts struct {
 	node   identity.NodeID
-	counts *calls.Counts // nil if the node does not count.
+	counts *calls.Counts // nil if the answer has none.
 	err    error
 }
 
@@ -134,10 +134,8 @@ func mergeCallers(answers []nodeCounts, function string) callerList {
 func (a nodeCounts) doubt(function string) string {
 	isOthers := func(r calls.Row) bool { return r.Caller == "" }
 	switch {
-	case a.err != nil:
+	case a.err != nil, a.counts == nil:
 		return "does not answer"
-	case a.counts == nil:
-		return "is of an earlier release, which counts no calls"
 	case a.counts.IsPartial, function != "" && slices.ContainsFunc(a.counts.Rows, isOthers):
 		return "has more callers than it can count"
 	}

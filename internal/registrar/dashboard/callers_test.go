@@ -24,7 +24,7 @@ func TestCallers_areAddedUpAndSayWhatIsMissing(t *testing.T) {
 		{node: identity.NodeID{Name: "c"}, err: context.DeadlineExceeded},
 	}, "run")
 	want := []calls.Row{{Caller: "bob", Endpoint: "run", Calls: 4, Failed: 2}, {Caller: "ann", Endpoint: "run", Calls: 18}}
-	const doubt = "node a has more callers than it can count; node b is of an earlier release, which counts no calls; node c does not answer"
+	const doubt = "node a has more callers than it can count; node b does not answer; node c does not answer"
 	if !slices.Equal(got.Callers, want) || got.Doubt != doubt {
 		t.Errorf("got %+v, want %+v and %q", got, want, doubt)
 	}

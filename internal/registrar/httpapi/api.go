@@ -81,12 +81,12 @@ type Status struct {
 
 	VotersError string `json:"voters_error,omitempty" doc:"Which registrars do not vote on the names of singletons and entities, and why."`
 
-	History HistoryStatus `json:"history,omitzero" doc:"Absent at registrars of earlier releases."`
-	Clock   ClockStatus   `json:"clock,omitzero" doc:"Absent until the registrar has read the clock of another. Those of earlier releases do not take part."`
+	History HistoryStatus `json:"history,omitzero"`
+	Clock   ClockStatus   `json:"clock,omitzero" doc:"Absent until the registrar has read the clock of another."`
 
 	Warnings []string `json:"warnings,omitempty" doc:"The texts of voters_error, history.error and clock.error that are only advice or past losses. They fail no check."`
 
-	Findings []finding.Finding `json:"findings,omitempty" doc:"The faults and then the warnings in this status, for programs. Absent at registrars of 0.6.0."`
+	Findings []finding.Finding `json:"findings,omitempty" doc:"The faults and then the warnings in this status, for programs."`
 }
 
 // A ClockStatus says how the clock of a registrar compares with those of the others.

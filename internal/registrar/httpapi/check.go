@@ -22,7 +22,7 @@ type Reach struct {
 	API      string   `json:"api" enum:"v1"`
 	Problems []string `json:"problems" doc:"Closed ports of other registrars, dead registrars, and nodes that run without NATS."`
 
-	Findings []finding.Finding `json:"findings,omitempty" doc:"The same problems, for programs. Absent at registrars of 0.6.0."`
+	Findings []finding.Finding `json:"findings,omitempty" doc:"The same problems, for programs."`
 }
 
 // getReach probes the ports of the other registrars, and returns the problems found. A probe can take seconds, so at

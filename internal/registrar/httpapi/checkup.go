@@ -26,7 +26,7 @@ type Checkup struct {
 func checkupOperation() huma.Operation {
 	op := readOperation("get-checkup", "/v1/registrars/{uuid}/checkup", "Show the state of any registrar, and what it cannot reach",
 		http.StatusNotFound, http.StatusBadGateway, http.StatusServiceUnavailable)
-	op.Description = "The registrar that answers asks that one through NATS. The status is 404 if it does not know that one, or if that one is of an earlier release."
+	op.Description = "The registrar that answers asks that one through NATS. The status is 404 if it does not know that one, or if their NATS servers are not linked."
 	return op
 }
 
@@ -59,7 +59,7 @@ func (s *Server) getCheckup(ctx context.Context, in *actorInput) (*answer[Checku
 	switch theirs, err := s.cfg.AskCheckup(ctx, id); {
 	// This error means that nothing listens for the question there. Any other means that the answer failed or was late.
 	case errors.Is(err, fault.ErrUnreachable):
-		return nil, web.Problemf(http.StatusNotFound, "not-found", "registrar %s is of an earlier release, or its NATS is not linked", status.Members[i].Name)
+		return nil, web.Problemf(http.StatusNotFound, "not-found", "the NATS of registrar %s is not linked", status.Members[i].Name)
 	case err != nil:
 		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "registrar %s has no answer from %s: %v", status.Name, status.Members[i].Name, err)
 	default:
@@ -67,7 +67,7 @@ func (s *Server) getCheckup(ctx context.Context, in *actorInput) (*answer[Checku
 	}
 }
 
-// Checkup asks for the checkup of any registrar. If one of the two is of an earlier release, the error is a
+// Checkup asks for the checkup of any registrar. If their NATS servers are not linked, the error is a
 // [*StatusError] of status 404.
 func (c *Client) Checkup(ctx context.Context, registrar identity.UUID) (Checkup, error) {
 	return get[Checkup](ctx, c, "v1/registrars/"+registrar.String()+"/checkup", nil)

@@ -110,7 +110,7 @@ func TestServer_passesOnTheCheckupsOfOthers(t *testing.T) {
 		status int
 		text   string
 	}{
-		f.status.ID: {200, `"name":"self"`}, well: {200, "a closed port"}, old: {404, "earlier release"},
+		f.status.ID: {200, `"name":"self"`}, well: {200, "a closed port"}, old: {404, "not linked"},
 		silent: {502, "no answer from silent"}, identity.New(): {404, "no registrar that is alive"},
 	} {
 		got := answerTo(s, httptest.NewRequest(http.MethodGet, "/v1/registrars/"+id.String()+"/checkup", nil))
@@ -131,8 +131,18 @@ func TestStatus_hasAFindingForEachText(t *testing.T) {
 	s.cfg.RegistryTroubles = func() (degraded, unsaved error) { return nil, fmt.Errorf("save: %w", syscall.EIO) }
 	s.cfg.Certificate = func() (*x509.Certificate, error) { return nil, errors.New("y") }
 	got := s.status(view{Status: discovery.Status{Known: 3}})
-	faults := finding.OfEarlier("it sees only 1 of 3 registrars", got.StateError, got.History.Error, got.CertificateError)
-	if want := append(faults, finding.AsWarnings(finding.OfEarlier(got.Warnings...))...); len(want) != 6 || !reflect.DeepEqual(got.Findings, want) {
-		t.Errorf("got  %+v\nwant %+v", got.Findings, want)
+	texts := append([]string{"it sees only 1 of 3 registrars", got.StateError, got.History.Error, got.CertificateError}, got.Warnings...)
+	if len(texts) != 6 || !reflect.DeepEqual(finding.Texts(got.Findings), texts) {
+		t.Fatalf("got  %+v\nwant the texts %q", got.Findings, texts)
+	}
+	for i, code := range []finding.Code{finding.FewRegistrars, finding.File, finding.NoMajority, ""} {
+		if f := got.Findings[i]; f.Code != code || f.IsWarning {
+			t.Errorf("got %+v, want a fault with the code %q", f, code)
+		}
+	}
+	for _, f := range got.Findings[4:] {
+		if !f.IsWarning || (f.Code == finding.Clock) == (f.Text == "x") {
+			t.Errorf("got %+v, want a warning, and a code only for the clock", f)
+		}
 	}
 }

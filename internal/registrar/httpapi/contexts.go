@@ -29,9 +29,6 @@ type Running struct {
 	Trace     journal.TraceID  `json:"trace,omitzero"`
 }
 
-// ID returns the id that people see. Registrars of earlier releases report only that of the context.
-func (r *Running) ID() identity.UUID { return cmp.Or(r.Job, r.Context) }
-
 // Contexts lists the contexts that run now, and the pools that run some of them.
 type Contexts struct {
 	Head

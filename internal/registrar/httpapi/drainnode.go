@@ -76,7 +76,7 @@ func (s *Server) drainNode(ctx context.Context, in *drainNodeInput) (*answer[Dra
 	defer stop()
 	switch graceLeft, err := s.cfg.DrainNode(ctx, node, request); {
 	case errors.Is(err, fault.ErrNotFound):
-		return nil, web.Problemf(http.StatusConflict, "cannot-drain", "%s is a program of your own, a command, or a node of an earlier release", node.Name).
+		return nil, web.Problemf(http.StatusConflict, "cannot-drain", "%s is a program of your own, or a command", node.Name).
 			WithHint("stop it on its machine; tandem start drains after SIGTERM")
 	case err != nil:
 		return nil, web.Problemf(http.StatusBadGateway, "unreachable", "%s may not drain: %v", node.Name, err).WithHint("try again in a moment")

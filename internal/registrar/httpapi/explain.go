@@ -19,7 +19,7 @@ type Explained struct {
 	Head
 	journal.Explanation
 	lookup.Details
-	Detailed bool `json:"detailed,omitempty" doc:"Whether attempts, schedule, call, error and descendant_cancels were looked up. Absent if the history could not tell in time, and in release 0.5.0."`
+	Detailed bool `json:"detailed,omitempty" doc:"Whether attempts, schedule, call, error and descendant_cancels were looked up. Absent if the history could not tell in time."`
 }
 
 // explainOperation describes GET /v1/explain/{id} for OpenAPI.

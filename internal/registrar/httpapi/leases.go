@@ -46,8 +46,7 @@ func (s *Server) listLeases(ctx context.Context, q *LeaseQuery) (*headed[Leases]
 	return answerWith(v, list.Head, list), nil
 }
 
-// Leases returns the leases that q selects. A registrar of an earlier release answers with a [*StatusError] of
-// status 404.
+// Leases returns the leases that q selects.
 func (c *Client) Leases(ctx context.Context, q LeaseQuery) (Leases, error) {
 	return get[Leases](ctx, c, "v1/leases", url.Values{"name": {q.Name}, "limit": {strconv.Itoa(q.Limit)}})
 }

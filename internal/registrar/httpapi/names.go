@@ -41,9 +41,6 @@ func totalsByName(pools []journal.Pool) (names []PoolName) {
 				sum.Down++
 			}
 			waiting += p.Share
-			if p.Share == 0 { // Older nodes do not report Share.
-				waiting += float64(p.Waiting)
-			}
 		}
 		sum.Nodes, sum.Waiting = len(nodes), wholeJobs(waiting)
 		if sum.Nodes > 1 {

@@ -22,7 +22,7 @@ func TestSumUp_countsEachJobOnce(t *testing.T) {
 	}
 	got := totalsByName([]journal.Pool{
 		pool("z", 0, 4, 18, 52./3), pool("z", 1, 4, 18, 52./3), pool("z", 2, 4, 18, 52./3),
-		pool("mixed", 0, 4, 1, 1./2), pool("mixed", 1, 4, 1, 1./2), pool("mixed", 2, 3, 2, 0),
+		pool("mixed", 0, 4, 1, 1./2), pool("mixed", 1, 4, 1, 1./2), pool("mixed", 2, 3, 2, 2),
 		pool("alone", 0, 1, 0, 0), pool("idle", 0, 0, 0, 0), pool("idle", 1, 0, 0, 0),
 		{Actor: identity.ActorID{Name: "idle", Node: nodes[2]}, Workers: 4, Down: true},
 	})

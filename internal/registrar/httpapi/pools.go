@@ -66,8 +66,8 @@ type PoolJob struct {
 	By          string        `json:"by" doc:"Who started it, and after a slash for whom."`
 	Node        string        `json:"node" doc:"The name of the worker's node."`
 	Endpoint    string        `json:"endpoint"`
-	Since       time.Time     `json:"since" doc:"When it got its worker. On nodes of earlier releases, when it was sent there."`
-	CPUSeconds  *float64      `json:"cpu_seconds,omitempty" doc:"Processor time in user and system mode of the worker and all its descendants, including those that have ended, in steps of 0.01. It counts from the start of a program (protocol lines), and otherwise from 50 ms after the start of the job. Absent if it is unknown, as for Go actors, on other systems than Linux and on nodes of earlier releases."`
+	Since       time.Time     `json:"since" doc:"When it got its worker."`
+	CPUSeconds  *float64      `json:"cpu_seconds,omitempty" doc:"Processor time in user and system mode of the worker and all its descendants, including those that have ended, in steps of 0.01. It counts from the start of a program (protocol lines), and otherwise from 50 ms after the start of the job. Absent if it is unknown, as for Go actors and on other systems than Linux."`
 	MemoryBytes int64         `json:"memory_bytes,omitempty" doc:"Resident memory of the worker and all its descendants now, including what the worker had before the job. Pages that they share count once. Absent if it is unknown."`
 	Shared      bool          `json:"shared,omitempty" doc:"The worker has had other jobs at the same time, which both figures include."`
 }
@@ -182,14 +182,11 @@ func (s *poolReport) byName(now time.Time) []NamedPool {
 //
 // A job that waits at n pools counts as 1/n at each, which gives the pool's Share. Queued runs count as waiting once
 // they are due. The queue's count of running runs is used only without pools, which would include the same runs.
-// WaitSeconds stays nil if jobs wait only on old nodes, which do not report for how long.
 func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool {
 	sum := NamedPool{Queue: q, Nodes: []journal.Pool{}}
 	var waiting float64
 	var waits []work.Wait
-	hasOldWaits := false
 	for _, p := range pools {
-		p.Running = max(p.Running, p.Busy) // Nodes of earlier releases do not report Running.
 		// Work.Waiting leaves out queued runs, which are added from q below.
 		p.Waiting, p.Share = wholeJobs(p.Work.Waiting), p.Work.Waiting
 		sum.Workers += p.Workers
@@ -202,7 +199,6 @@ func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool
 		sum.Nodes = append(sum.Nodes, p.Pool)
 		waiting += p.Share
 		waits = append(waits, p.Work.Waits...)
-		hasOldWaits = hasOldWaits || p.IsOld && p.Waiting > 0
 	}
 	slices.SortStableFunc(sum.Nodes, func(a, b journal.Pool) int { return cmp.Compare(a.Actor.Node.Name, b.Actor.Node.Name) })
 	sum.Waiting = wholeJobs(waiting)
@@ -215,9 +211,7 @@ func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool
 			sum.Running = q.Running
 		}
 	}
-	if longest > 0 || !hasOldWaits {
-		sum.WaitSeconds = new(toSeconds(longest))
-	}
+	sum.WaitSeconds = new(toSeconds(longest))
 	return sum
 }
 

@@ -20,7 +20,7 @@ const (
 	TypeTopic  = "topic"
 )
 
-// Pools returns the work of each name. Registrars of earlier releases know neither types nor sums.
+// Pools returns the work of each name.
 func (c *Client) Pools(ctx context.Context) (Pools, error) {
 	return get[Pools](ctx, c, "v1/pools", nil)
 }

@@ -50,7 +50,7 @@ func TestPoolWatch_showsGoWorkAndNoFigureThatIsUnknown(t *testing.T) {
 			}
 		})
 		for node, names := range map[string][]string{
-			"new": {"busy", "topic-reader:news", "kind:room", "mixed", "idle"}, "old": {"mixed", "aged"}, "crowded": {"late"}, "frozen": {"silent"},
+			"new": {"busy", "topic-reader:news", "kind:room", "mixed", "idle"}, "crowded": {"mixed", "late"}, "frozen": {"silent"},
 		} {
 			for _, name := range names {
 				f.spawn(node, name)
@@ -64,7 +64,6 @@ func TestPoolWatch_showsGoWorkAndNoFigureThatIsUnknown(t *testing.T) {
 			"kind:room":  "entity: 0 run, 0 wait for 0, ended 3/0, partial false, uncounted false",
 			"mixed":      "actor: 0 run, 0 wait for 0, ended 1/0, partial true, uncounted false",
 			"idle":       "actor: 0 run, 0 wait for 0, ended -, partial false, uncounted false",
-			"aged":       "actor: 0 run, 0 wait for 0, ended -, partial true, uncounted true",
 			"late":       "actor: 0 run, 0 wait for 0, ended -, partial true, uncounted true",
 			"silent":     "actor: 0 run, 0 wait for 0, ended -, partial true, uncounted true",
 			"nobody":     "not listed",

@@ -9,8 +9,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
-// JobCounts counts the jobs that have ended during some time. Ended and Failed are always sent, because programs
-// written for release 0.6.0 read them without a check.
+// JobCounts counts the jobs that have ended during some time. Ended and Failed are always sent, so that programs
+// can read them without a check.
 type JobCounts struct {
 	Ended          int64    `json:"ended" doc:"Jobs that have ended and were not refused. Each attempt of a run counts."`
 	Failed         int64    `json:"failed" doc:"Those that have failed or timed out. Canceled and snoozed ones have not failed."`
@@ -70,7 +70,6 @@ func (c *endCounter) since(now time.Time, pools []journal.PoolLoad) map[string][
 		p := &pools[i]
 		// The node omits the totals if its answer is too large. Keep the previous baseline.
 		if len(p.Work.Ends) == 0 {
-			c.unsure[p.Actor.Name] = c.unsure[p.Actor.Name] || p.IsOld
 			continue
 		}
 		before, isKnown := c.pools[countID(p)]

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ type fleet struct {
 	nodes    []discovery.NodeRecord
 	actors   []discovery.Record
 	asked    map[string]int
-	reports  map[string]*work.Actors // By node. One without is of an earlier release.
+	reports  map[string]*work.Actors // By node.
 	isFrozen map[string]bool
 	queueErr error
 	notReady error
@@ -97,7 +98,7 @@ func (f *fleet) pools(ctx context.Context, node identity.UUID, _ string) (loads 
 	f.change(func() {
 		name := f.nodes[slices.IndexFunc(f.nodes, func(n discovery.NodeRecord) bool { return n.Node.UUID == node })].Node.Name
 		f.asked[name]++
-		isFrozen, actors = f.isFrozen[name], f.reports[name]
+		isFrozen, actors = f.isFrozen[name], cmp.Or(f.reports[name], new(work.Actors))
 		for _, a := range f.actors {
 			if a.Actor.Node.UUID == node && strings.HasPrefix(a.Actor.Name, "pool") {
 				loads = append(loads, journal.PoolLoad{Pool: journal.Pool{Actor: a.Actor}, Work: work.Pool{Waiting: 1}})
@@ -119,22 +120,14 @@ func (f *fleet) askedDuring(do func()) (asked map[string]int) {
 	return asked
 }
 
-func TestPoolWatch_asksOnlyNodesWithPoolsOrNewActors(t *testing.T) {
+func TestPoolWatch_asksOnlyNodesThatMayHaveTheName(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *fleet) {
 		f.spawn("a", "pool1")
 		f.spawn("b", "greeter")
-		for _, c := range []struct {
-			node, actor string
-			want        map[string]int
-		}{
-			{"b", "other", map[string]int{"a": 6, "b": 2}},
-			{"b", "entity:k:1", map[string]int{"a": 6}},
-			{"b", "pool2", map[string]int{"a": 6, "b": 6}},
-		} {
-			f.spawn(c.node, c.actor)
-			if got := f.askedDuring(func() { time.Sleep(6 * sampleEvery) }); !maps.Equal(got, c.want) {
-				t.Errorf("in the minute after %s began: %v, want %v", c.actor, got, c.want)
-			}
+		f.spawn("b", "pool2")
+		f.spawn("c", "entity:k:1")
+		if got := f.askedDuring(func() { time.Sleep(6 * sampleEvery) }); !maps.Equal(got, map[string]int{"a": 6, "b": 6}) {
+			t.Errorf("in a minute: %v, want each sample from the nodes with actors other than entities", got)
 		}
 		if got := f.askedDuring(func() { f.watch.collect("pool2", f.glance) }); !maps.Equal(got, map[string]int{"b": 1}) {
 			t.Errorf("for one name: %v, want only its node", got)
@@ -200,7 +193,6 @@ func TestSumPools(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	today := journal.PoolLoad{Pool: journal.Pool{Waiting: 9, Running: 2, Busy: 1}, Work: work.Pool{Waiting: 1.5, Waits: []work.Wait{{Age: 5 * time.Second}}}}
-	old := journal.PoolLoad{Pool: journal.Pool{Busy: 1}, Work: work.Pool{Waiting: 1}, IsOld: true}
 	queued := &queue.Queue{Waiting: 4, Running: 1, Oldest: now.Add(-3 * time.Second)}
 	for _, c := range []struct {
 		pools []journal.PoolLoad
@@ -210,8 +202,6 @@ func TestSumPools(t *testing.T) {
 		{[]journal.PoolLoad{{}}, nil, "0 0 0"},
 		{[]journal.PoolLoad{today, today}, queued, "7 4 5"},
 		{nil, queued, "4 1 3"},
-		{[]journal.PoolLoad{old}, nil, "1 1 unknown"},
-		{[]journal.PoolLoad{old}, queued, "5 1 3"},
 	} {
 		sum, wait := sumPools(c.pools, c.queue, now), "unknown"
 		if sum.WaitSeconds != nil {

@@ -17,14 +17,9 @@ import (
 const (
 	poolTimeout = 700 * time.Millisecond // How long a node or the dispatcher may take to answer.
 	poolWorkers = 64                     // How many nodes are asked at the same time.
-	// settleTime is how long after the registration of its actor a node may first report a pool.
-	settleTime = 5 * time.Second
 )
 
 // A poolWatch asks nodes for the work of their pools and other actors, and keeps the samples of the last hour.
-//
-// Nodes of earlier releases report only pools, and the registry does not say which actors are pools. So the watch asks such
-// a node when it has a new actor, and after that only if it has pools.
 type poolWatch struct {
 	cfg  *Config
 	ctx  context.Context // Of all questions, because requests share them.
@@ -40,28 +35,19 @@ type poolWatch struct {
 
 // A poolHost is a node that has actors.
 type poolHost struct {
-	seq        uint64          // That of its newest actor.
-	changed    time.Time       // When seq was first seen.
-	isSettled  bool            // It has answered a question that was sent settleTime after that.
 	names      []string        // Of the pools in its last answer.
 	others     []string        // The other names in that answer.
 	registered map[string]bool // Its names in the registry, as they are listed.
 
 	hasEverAnswered bool
-	countsActors    bool // Its last answer was about all its actors.
 }
 
-// mayHave reports whether the node may report that name, or any if name is empty. A node is unsettled
-// after it registers an actor, which may be a pool that it has not reported yet.
+// mayHave reports whether the node may report that name, or any if name is empty.
 func (h *poolHost) mayHave(name string) bool {
-	if !h.isSettled {
-		return true
-	}
 	if name == "" {
-		return len(h.names)+len(h.others) > 0 || h.countsActors && len(h.registered) > 0
+		return len(h.names)+len(h.others)+len(h.registered) > 0
 	}
-	isReported := slices.Contains(h.names, name) || slices.Contains(h.others, name)
-	return isReported || h.countsActors && h.registered[name]
+	return slices.Contains(h.names, name) || slices.Contains(h.others, name) || h.registered[name]
 }
 
 // A sharedPools is the answer for all requests that come while it is made, or within pollAge after that.
@@ -188,9 +174,7 @@ func (w *poolWatch) sumSince(p *NamedPool, after time.Time) *JobCounts {
 // collect concurrently reads the state of the queue with look, and polls the nodes that may have a pool of that name,
 // or any pool if name is empty. Nodes that are not up or do not answer are reported as silent.
 //
-// It remembers the pools of each node, so that later polls can skip nodes. That list is trusted only if the poll began
-// at least settleTime after the node's newest actor was seen, because a new pool registers as an actor, and its node
-// may take that long to report it.
+// It remembers the names of each node, so that later polls can skip nodes.
 func (w *poolWatch) collect(name string, look func(context.Context) (queue.Status, error)) *poolReport {
 	ctx, stop := context.WithTimeout(w.ctx, pollTimeout)
 	defer stop()
@@ -232,13 +216,13 @@ func (w *poolWatch) collect(name string, look func(context.Context) (queue.Statu
 			report.addSilent(h)
 			continue
 		}
-		h.isSettled, h.names = h.isSettled || begun.Sub(h.changed) >= settleTime, nil
+		h.names = nil
 		for j := range pools[i] {
 			h.names = append(h.names, pools[i][j].Actor.Name)
 		}
 		report.pools = append(report.pools, pools[i]...)
 		h.others = report.addActors(nodes[i].Node, actors[i])
-		h.hasEverAnswered, h.countsActors = true, actors[i] != nil
+		h.hasEverAnswered = true
 		report.addPresence(h, true, actors[i])
 		delete(unheard, nodes[i].Node.UUID)
 	}
@@ -275,10 +259,8 @@ func (w *poolWatch) nodesFor(name string) []discovery.NodeRecord {
 	return nodes
 }
 
-// noteActors clears isSettled for each node with a new actor, which may be a pool. The node's remembered list of pools
-// is then not trusted, so no poll skips the node. mu is held.
+// noteActors records which names each node has in the registry. mu is held.
 func (w *poolWatch) noteActors(actors []discovery.Record) {
-	now := time.Now()
 	for _, h := range w.hosts {
 		clear(h.registered)
 	}
@@ -286,15 +268,9 @@ func (w *poolWatch) noteActors(actors []discovery.Record) {
 		a := &actors[i]
 		h := w.hosts[a.Actor.Node.UUID]
 		if h == nil {
-			h = &poolHost{changed: now, registered: make(map[string]bool)}
+			h = &poolHost{registered: make(map[string]bool)}
 			w.hosts[a.Actor.Node.UUID] = h
 		}
 		h.registered[listedName(a.Actor.Name)] = true
-		// Seq grows with each registration on a node, so a higher one means a new actor.
-		if a.Seq > h.seq {
-			h.seq = a.Seq
-			h.changed = now
-			h.isSettled = false
-		}
 	}
 }

@@ -21,7 +21,7 @@ type Queues struct {
 
 func queuesOperation() huma.Operation {
 	op := readOperation("list-queues", "/v1/queues", "Count the queued runs of each name", http.StatusNotImplemented, http.StatusServiceUnavailable)
-	op.Description = "All registrars give the same answer. The status is 503 if none of them serves the queue now, and 501 if one is of an earlier release."
+	op.Description = "All registrars give the same answer. The status is 503 if none of them serves the queue now, and 501 if they keep none."
 	return op
 }
 
@@ -47,8 +47,7 @@ func (c *Client) Queues(ctx context.Context) (queue.Status, error) {
 		return answer.Status, err
 	}
 	switch {
-	// A registrar from before the queue does not know the route, and answers 404.
-	case e.Status == http.StatusNotFound, e.Status == http.StatusNotImplemented:
+	case e.Status == http.StatusNotImplemented:
 		err = queue.ErrNoQueue
 	case e.Type == "urn:tandem:no-dispatcher":
 		err = queue.ErrNoDispatcher

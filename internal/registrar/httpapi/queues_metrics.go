@@ -111,7 +111,7 @@ func (m *metrics) collectQueue(ctx context.Context, send func(d description, val
 }
 
 // sendFunctions sends the runs of q by function. The dispatcher has bounded their number, and their names are valid
-// labels. One of release 0.6.0 lists none.
+// labels.
 func sendFunctions(send func(description, float64, ...string), q *queue.Queue) {
 	now := time.Now()
 	for _, f := range q.Functions {

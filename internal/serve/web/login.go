@@ -16,9 +16,6 @@ const (
 	// other sites come without it.
 	cookieName = "tandem_session"
 
-	// tokenCookie held the token itself in earlier releases. It is deleted.
-	tokenCookie = "tandem_token"
-
 	loginPath  = "/login"
 	logoutPath = "/logout"
 	maxLogin   = 4 << 10 // maximum size of the login form in bytes
@@ -60,7 +57,7 @@ func (g *Guard) login(w http.ResponseWriter, r *http.Request) bool {
 	case g.Tokens == nil || g.Sessions == nil, path != loginPath && path != logoutPath:
 		return false
 	case path == loginPath && (r.Method == http.MethodGet || r.Method == http.MethodHead):
-		showLogin(w, r, http.StatusOK, "")
+		showLogin(w, http.StatusOK, "")
 	case r.Method != http.MethodPost:
 		return false
 	default:
@@ -83,12 +80,12 @@ func (g *Guard) takeToken(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxLogin)
 	token := formToken(r)
 	if g.unreadable() != nil {
-		showLogin(w, r, http.StatusServiceUnavailable, "This server cannot read its tokens. Try another server, or again later.")
+		showLogin(w, http.StatusServiceUnavailable, "This server cannot read its tokens. Try another server, or again later.")
 		return
 	}
 	_, observes := g.Tokens.Check(token, keys.Observe)
 	if _, calls := g.Tokens.Check(token, keys.Call); !observes && !calls {
-		showLogin(w, r, http.StatusUnauthorized, "This token is unknown, or has neither the scope observe nor call.")
+		showLogin(w, http.StatusUnauthorized, "This token is unknown, or has neither the scope observe nor call.")
 		return
 	}
 	setSession(w, r, g.Sessions.Open(token), int(keys.SessionTime.Seconds()))
@@ -121,10 +118,7 @@ func setSession(w http.ResponseWriter, r *http.Request, session string, seconds 
 // formToken returns the token in the login form, or "" if the form cannot be read.
 func formToken(r *http.Request) string { return usertext.Clean(r.PostFormValue("token")) }
 
-func showLogin(w http.ResponseWriter, r *http.Request, status int, message string) {
-	if _, err := r.Cookie(tokenCookie); err == nil {
-		http.SetCookie(w, &http.Cookie{Name: tokenCookie, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteStrictMode})
-	}
+func showLogin(w http.ResponseWriter, status int, message string) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", loginPolicy)
 	w.Header().Set("Referrer-Policy", "same-origin") // With no-referrer, the form would come with Origin: null.

@@ -144,21 +144,6 @@ func TestGuard_browsersLogIn(t *testing.T) {
 	}
 }
 
-// The cookie of earlier releases held the token: it lets nobody in, and is deleted.
-func TestGuard_forgetsTheTokenInAnOldCookie(t *testing.T) {
-	s := guarded(t)
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL+loginPath, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Header.Set("Accept", "text/html")
-	r.Header.Set("Cookie", "tandem_token="+looks)
-	answer, _ := do(t, http.DefaultClient, r)
-	if got := answer.Header.Get("Set-Cookie"); answer.Request.URL.Path != loginPath || !strings.HasPrefix(got, "tandem_token=; ") || !strings.Contains(got, "Max-Age=0") {
-		t.Errorf("it is at %s, with the cookie %q", answer.Request.URL, got)
-	}
-}
-
 // People choose tokens, which may have characters that cookies cannot hold.
 func TestGuard_browsersLogInWithAnyToken(t *testing.T) {
 	s := guarded(t)

@@ -105,12 +105,8 @@ func hostIn(hello *tls.ClientHelloInfo) string {
 	return host
 }
 
-// isAskedFor reports whether a client trusts the authority in tls.crt. Servers and machines of release 0.4 do, but cannot
-// say so. Unlike browsers and other programs, they offer only TLS 1.3, and no protocol.
+// isAskedFor reports whether a client trusts the authority in tls.crt.
 func (t *TLS) isAskedFor(hello *tls.ClientHelloInfo) bool {
-	if len(hello.SupportedProtos) == 0 {
-		return slices.Equal(hello.SupportedVersions, []uint16{tls.VersionTLS13})
-	}
 	return slices.ContainsFunc(t.chain()[1:], func(cert *x509.Certificate) bool {
 		return slices.Contains(hello.SupportedProtos, PinOf(cert).protocol())
 	})

@@ -21,7 +21,7 @@ func PinOf(cert *x509.Certificate) Pin {
 	return Pin(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:pinSize]))
 }
 
-// pinned matches a token with its pin. To gateways and registrars of all releases, the pin is a part of the secret.
+// pinned matches a token with its pin. To gateways and registrars, the pin is a part of the secret.
 var pinned = lazy.Regexp(`^[\w.-]+~tdm_[A-Z2-7]{26,}\.([A-Z2-7]{26})$`)
 
 // tokenSecret matches the part of a token that must not be shown.

@@ -23,8 +23,7 @@ const SessionTime = 12 * time.Hour
 // each of them accepts the sessions of the others, and those from before a restart. A session also
 // ends when its token is removed or expires. The name ends with ~ if the token needs its [label].
 //
-// The first bytes of the token's hash follow the seal, so that a check costs the same with any number of tokens. Sessions
-// of earlier releases lack them, and are valid only if few tokens may have their name.
+// The first bytes of the token's hash follow the seal, so that a check costs the same with any number of tokens.
 type Sessions struct {
 	ring   *Keyring
 	tokens *TokenSet
@@ -121,7 +120,7 @@ func (s *Sessions) find(text string) (_ openSession, ok bool) {
 	found := openSession{mark: data[:sha256.Size], end: time.Unix(seconds, 0)}
 	found.name, found.needsLabel = strings.CutSuffix(name, nameMark)
 	keys := s.ring.Derive(session)
-	for _, found.hash = range s.candidates(found.credential, data[sha256.Size:]) {
+	for _, found.hash = range s.candidates(data[sha256.Size:]) {
 		sealed := sessionText(end, found.hash[:], name)
 		if slices.ContainsFunc(keys, func(key []byte) bool { return hmac.Equal(seal(key, sealed), found.mark) }) {
 			return found, true
@@ -130,17 +129,13 @@ func (s *Sessions) find(text string) (_ openSession, ok bool) {
 	return openSession{}, false
 }
 
-// candidates returns the few hashes that a session with that hint and the name in c may be of.
-func (s *Sessions) candidates(c credential, hint []byte) []digest {
-	switch table, _ := s.tokens.read(); {
-	case table.index == nil:
+// candidates returns the few hashes that a session with that hint may be of.
+func (s *Sessions) candidates(hint []byte) []digest {
+	table, _ := s.tokens.read()
+	if table.index == nil || len(hint) != hintSize {
 		return nil
-	case len(hint) == hintSize:
-		return table.index().withHint(hint)
-	case len(hint) == 0:
-		return table.index().withName(c.name, c.needsLabel)
 	}
-	return nil
+	return table.index().withHint(hint)
 }
 
 // sessionText returns the text that a session's HMAC covers.

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"crypto/sha256"
-	"encoding/base64"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -96,14 +95,6 @@ func TestSessions_cannotBeMadeUp(t *testing.T) {
 	}
 }
 
-// released returns a session as the release f15b9df9 makes it.
-func released(s *Sessions, token, name string) string {
-	hash := sha256.Sum256([]byte(token))
-	end := fmt.Sprint(time.Now().Add(SessionTime).Unix())
-	text := end + "." + base64.RawURLEncoding.EncodeToString(seal(s.ring.Derive(session)[0], sessionText(end, hash[:], name)))
-	return strings.TrimSuffix(text+"."+name, ".")
-}
-
 // crowd returns the lines of n tokens of each sort: without a name, with one name, and without a label.
 func crowd(n int) string {
 	var b strings.Builder
@@ -111,28 +102,6 @@ func crowd(n int) string {
 		fmt.Fprintf(&b, "call %020d\ncall many~%020d\ncall sha256:%x\n", i, i, sha256.Sum256(fmt.Append(nil, i)))
 	}
 	return b.String()
-}
-
-func TestSessions_ofTheLastReleaseStayValid(t *testing.T) {
-	t.Parallel()
-	dir := newKeys(t)
-	const hashed = "bob~0123456789abcdef"
-	setTokens(t, dir, fmt.Sprintf("observe %s\nobserve sha256:%x", looks, sha256.Sum256([]byte(hashed))))
-	labeled, err := AddToken(dir, "alice", Observe)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := sessionsOf(t, dir)
-	for token, name := range map[string]string{looks: "", hashed: "bob", labeled: "alice~"} {
-		text := released(s, token, name)
-		if _, allowed := s.Check(text, Observe); !allowed {
-			t.Errorf("the session of %q is refused", name)
-		}
-		s.Close(text)
-		if _, allowed := s.Check(text, Observe); allowed {
-			t.Errorf("the session of %q cannot be closed", name)
-		}
-	}
 }
 
 func TestSessions_tryFewOfManyTokens(t *testing.T) {
@@ -144,16 +113,14 @@ func TestSessions_tryFewOfManyTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := sessionsOf(t, dir)
-	for _, text := range []string{s.Open(fmt.Sprintf("%020d", 7)), s.Open(fmt.Sprintf("many~%020d", 7)), s.Open(labeled), released(s, labeled, "alice~")} {
+	for _, text := range []string{s.Open(fmt.Sprintf("%020d", 7)), s.Open(fmt.Sprintf("many~%020d", 7)), s.Open(labeled)} {
 		if _, allowed := s.Check(text, Call); !allowed {
 			t.Errorf("%s is refused", text)
 		}
 	}
-	for _, c := range []credential{{}, {name: "many"}, {name: "many", needsLabel: true}, {name: "nobody"}} {
-		for _, hint := range []string{"", "a", "abcd"} {
-			if n := len(s.candidates(c, []byte(hint))); n > maxGuesses {
-				t.Errorf("for the name %q and the hint %q, %d tokens are tried", c.name, hint, n)
-			}
+	for _, hint := range []string{"", "a", "abcd"} {
+		if n := len(s.candidates([]byte(hint))); n > 0 {
+			t.Errorf("for the hint %q, %d tokens are tried", hint, n)
 		}
 	}
 }
@@ -172,7 +139,7 @@ func BenchmarkSessions_madeUpCookie(b *testing.B) {
 		}
 		s := NewSessions(ring, tokens)
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			text := "99999999999." + strings.Repeat("A", 43)
+			text := "99999999999." + strings.Repeat("A", 48)
 			s.Check(text, Observe)
 			b.ReportAllocs()
 			for b.Loop() {

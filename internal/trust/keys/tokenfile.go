@@ -22,8 +22,8 @@ import (
 //	# alice~ is sha256:9f86d081
 //	observe,call sha256:9f86d081884c7d65... expires=2027-01-31T00:00:00Z
 //
-// A hash does not show whose token it is. Servers of earlier releases do not start if the line has a third
-// word, so the name stands in a comment, the label. People revoke tokens by deleting the lines that have a name.
+// A hash does not show whose token it is. So the name stands in a comment,
+// the label. People revoke tokens by deleting the lines that have a name.
 // For that to work, a token from [AddToken] is valid only while both of its lines are there.
 
 const (
@@ -91,7 +91,7 @@ func parseHash(word string) (sum []byte, isHash bool, err error) {
 type tokenTable struct {
 	grants map[digest][]grant
 	names  map[digest][]string // The names that each token may have. A hash without a label has none.
-	index  func() *tokenIndex  // It makes the index on first use. It is nil if the file could not be read.
+	index  func() tokenIndex   // It makes the index on first use. It is nil if the file could not be read.
 }
 
 // ErrNoToken says that a file of tokens has no error, but no token either.

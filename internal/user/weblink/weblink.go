@@ -1,7 +1,7 @@
 // Package weblink makes links to the pages of the dashboard.
 //
-// Each registrar knows the [Address] of its dashboard, and tells it to nodes that ask. Registrars of earlier releases
-// lack the pages, and do not answer. Whoever is not sure of an address makes no link.
+// Each registrar knows the [Address] of its dashboard, and tells it to nodes that ask. Whoever is not sure of an
+// address makes no link.
 package weblink
 
 import (

@@ -100,7 +100,7 @@ def choose(url: str | None, use: str | Saved | None, has_token: bool = False) ->
                 f"no local or saved cluster is used, because ${name} is set and may mean another one"
             )
     use, has_no_login = variable("TANDEM_USE"), bool(os.environ.get("TANDEM_JOB_NO_LOGIN"))
-    if use and not (has_no_login and use == LOCAL):  # A pool sets that for clients of earlier releases.
+    if use:
         return _named(use, "$TANDEM_USE")
     if has_no_login:
         return _without_login(has_token)

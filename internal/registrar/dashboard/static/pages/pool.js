@@ -41,7 +41,7 @@ export function showWork(parent, wanted, f, none) {
 
 // doubt says why figures are missing or too low.
 function doubt(pool) {
-  const why = 'Such a node does not answer, is of an earlier release, or has too many names';
+  const why = 'Such a node does not answer, or has too many names';
   if (pool.uncounted) return `No node with this name reports its work, so only queued runs are known. ${why}`;
   return pool.partial && `A node with this name does not report its work, so the figures may be too low. ${why}`;
 }
