@@ -1,7 +1,7 @@
 """A value is encoded once in plain JSON, whoever encodes it."""
 
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, time, timedelta, timezone
 from typing import Annotated, Any, Literal, Optional, Union
 
 import pydantic
@@ -135,3 +135,16 @@ def test_a_time_whose_offset_has_seconds_keeps_its_instant(annotation: Any) -> N
 def test_a_key_whose_offset_has_seconds_keeps_its_instant(annotation: Any) -> None:
     born = datetime(1970, 1, 1, tzinfo=timezone(-timedelta(minutes=44, seconds=30)))
     assert Codec("x", annotation).write_plain({born: 1}) == {"1970-01-01T00:44:30Z": 1}
+
+
+@pytest.mark.parametrize("annotation", [Any, dict[tuple[str, tuple[datetime]], int]])
+def test_a_time_in_a_tuple_that_is_a_key_keeps_its_instant(annotation: Any) -> None:
+    born = datetime(1970, 1, 1, tzinfo=timezone(-timedelta(minutes=44, seconds=30)))
+    assert Codec("x", annotation).write_plain({("a", (born,)): 1}) == {"a,1970-01-01T00:44:30Z": 1}
+
+
+def test_a_time_of_day_whose_offset_has_seconds_is_refused() -> None:
+    noon = time(12, tzinfo=timezone(-timedelta(minutes=44, seconds=30)))
+    for value in noon, {noon: 1}:
+        with pytest.raises(BadValue, match="offset has seconds"):
+            Codec("x", Any).write_plain(value)

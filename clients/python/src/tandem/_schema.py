@@ -9,7 +9,7 @@ import json
 import math
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import PurePath, PurePosixPath, PureWindowsPath
 from typing import Any
@@ -172,7 +172,7 @@ def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool
     """Reports whether built-in values have NaN, an infinity, or else what pydantic cannot write as JSON."""
     if _has_odd_offset(value):
         return True
-    if isinstance(value, dict) and (_may_repeat_key(value) or any(map(_has_odd_offset, value))):
+    if isinstance(value, dict) and (_may_repeat_key(value) or any(map(_is_odd_key, value))):
         return True
     if isinstance(value, (dict, *COLLECTIONS)):
         items = value.values() if isinstance(value, dict) else value
@@ -184,13 +184,25 @@ def has_special(value: Any, declared: Mapping[type, Declared], is_explicit: bool
 
 def _has_odd_offset(value: Any) -> bool:
     """Reports whether value is a time whose offset has seconds, as zones once had. RFC 3339 has only minutes."""
-    if not isinstance(value, datetime) or value.tzinfo is None:
+    if not isinstance(value, (datetime, time)) or value.tzinfo is None:
         return False
     return bool((value.utcoffset() or timedelta()) % timedelta(minutes=1))
 
 
 def _with_even_offset(value: Any) -> Any:
-    return value.astimezone(timezone.utc) if _has_odd_offset(value) else value
+    if not _has_odd_offset(value):
+        return value
+    if isinstance(value, time):  # In UTC, it might be on another day.
+        raise Refused("is a time of day whose offset has seconds, which JSON does not have: send a datetime")
+    return value.astimezone(timezone.utc)
+
+
+def _is_odd_key(key: Any) -> bool:
+    return any(map(_is_odd_key, key)) if isinstance(key, tuple) else _has_odd_offset(key)
+
+
+def _even_key(key: Any) -> Any:
+    return tuple(map(_even_key, key)) if isinstance(key, tuple) else _with_even_offset(key)
 
 
 def _may_repeat_key(value: dict[Any, Any]) -> bool:
@@ -220,7 +232,7 @@ def flatten(value: Any, declared: Mapping[type, Declared]) -> Any:
         return _sets.ordered(items) if isinstance(value, SETS) else items
     if not isinstance(value, dict):
         return str(value) if isinstance(value, PurePath) else to_jsonable_python(value)
-    keys = attempt("has a key that JSON lacks", to_jsonable_python, dict.fromkeys(map(_with_even_offset, value)))
+    keys = attempt("has a key that JSON lacks", to_jsonable_python, dict.fromkeys(map(_even_key, value)))
     if len(keys) != len(value):
         raise Refused("has two keys that are the same in JSON: give all keys one type")
     return {key: at(key, flatten, item, declared) for key, item in zip(keys, value.values())}
