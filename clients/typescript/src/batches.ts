@@ -2,6 +2,7 @@
 
 import type { Limits } from "./connection.js";
 import type { Gateway } from "./gateway.js";
+import { checkUTF8 } from "./loss.js";
 import { patiently, type Run, type RunState } from "./runs.js";
 
 /** The runs that the id of a batch, or a label, stands for. */
@@ -117,6 +118,7 @@ export function retryRun(gateway: Gateway, id: string, options: RetryOptions): P
 
 function sendRetry<T>(gateway: Gateway, of: string[], options: RetryOptions, limits: Limits): Promise<T> {
   const { by, signal, also, env, noInput, dryRun } = options;
+  checkUTF8("the env of a retry", Object.entries(env ?? {}));
   const body = JSON.stringify({ also, env, no_input: noInput, dry_run: dryRun });
   const [path, headers] = [[...of, "retry"], { "Content-Type": "application/json" }];
   return patiently(gateway, { method: "POST", path, query: { by }, headers, body, signal, silence: Infinity, ...limits });

@@ -2,6 +2,7 @@ import { type Limits, maxLag, maxSilence, notBegun, RequestConnection } from "./
 import { ConnectionLost, errorOf, type Problem, TandemError, Timeout, Unavailable } from "./errors.js";
 import { type Frame, FrameParser } from "./frames.js";
 import { latin1, parse } from "./json.js";
+import { checkUTF8 } from "./loss.js";
 import { Outage, type Pause } from "./outage.js";
 import { findParent } from "./parent.js";
 import { clean, isBrowser } from "./platform.js";
@@ -269,6 +270,7 @@ export class Gateway {
     };
     for (const [name, value] of Object.entries(all)) {
       if (value && /[\0\r\n]/.test(value)) throw new TypeError(`the value for the header ${name} has a line break`);
+      checkUTF8(`the header ${name}`, value);
       if (value) sent.set(name, latin1(encode(value))); // Headers take bytes, and the gateway reads them as UTF-8.
     }
     connection.authorization = sent.get("Authorization");

@@ -34,3 +34,10 @@ function hidesData(value: object): boolean {
   const hasGetter = Object.values(Object.getOwnPropertyDescriptors(parent)).some((member) => member.get !== undefined);
   return hasGetter || String(parent.constructor).includes("this.#") || hidesData(parent);
 }
+
+/** Throws if one of texts has half of a surrogate pair, which UTF-8 would replace with U+FFFD. what names them. */
+export function checkUTF8(what: string, ...texts: unknown[]): void {
+  if (texts.flat(2).some((text) => typeof text === "string" && /\p{Surrogate}/u.test(text))) {
+    throw new TypeError(`cannot send ${what}: UTF-8 has no half of a surrogate pair; cut the text between characters`);
+  }
+}

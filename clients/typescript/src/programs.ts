@@ -4,6 +4,7 @@ import { type Completed, type Exit, ExitError, FetchConflict, NotFound } from ".
 import type { Request } from "./gateway.js";
 import { leavable } from "./iterators.js";
 import { type Job, type Output, textOf } from "./job.js";
+import { checkUTF8 } from "./loss.js";
 import { type Manifest, manifestKey, type Marked } from "./manifest.js";
 import { matches } from "./patterns.js";
 import { concat, decode, itemsOf, type Sink, type Source, type Writer, writerOf } from "./streams.js";
@@ -60,6 +61,7 @@ export function programRequest(
   input: boolean,
 ): Request {
   if (!Array.isArray(args)) throw new TypeError("the arguments of a program must be an array of strings");
+  checkUTF8("the arguments, env, dir or fetch of a program", args, Object.entries(env ?? {}), dir, fetch);
   const [name, endpoint] = typeof pool === "string" ? [pool] : pool;
   const body = { args, input, merge, env, dir, files: send && true, fetch };
   return { ...jsonRequest(["exec", name], body), query: { endpoint } };
@@ -97,6 +99,7 @@ async function* entriesOf(files: Files): AsyncGenerator<Entry, void> {
     }
   } else {
     for (const [path, data] of Object.entries(files)) {
+      checkUTF8(`the file ${JSON.stringify(path)}`, path, data);
       yield entryOf(path, data instanceof Blob ? data : new Blob([data as BlobPart]));
     }
   }

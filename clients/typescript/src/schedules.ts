@@ -3,6 +3,7 @@
 import { BadRequest, NotFound } from "./errors.js";
 import type { Gateway, Request } from "./gateway.js";
 import { stringify } from "./json.js";
+import { checkUTF8 } from "./loss.js";
 import { offline } from "./offline.js";
 import { type AttemptOptions, checkWords, retryOnText } from "./queue.js";
 import { leaseOf, type RunState, type StartOptions } from "./runs.js";
@@ -100,6 +101,7 @@ export function add(gateway: Gateway, name: string, target: Target, options: Add
   const [actor, endpoint] = namesOf(target);
   checkWords(options);
   const { cron, timezone, overlap, arg, args, env, retries, retryOn, priority, label, signal } = options;
+  checkUTF8("the args or env of a schedule", args, Object.entries(env ?? {}));
   const body = stringify({
     cron, timezone, overlap, actor, endpoint, arg, args, env, retries, priority, label,
     at_most_once: options.atMostOnce,

@@ -2,6 +2,7 @@
 
 import { itemsToClose, leavable } from "./iterators.js";
 import { bytesOf } from "./json.js";
+import { checkUTF8 } from "./loss.js";
 
 /** Bytes, text, or a sequence of chunks or values. A readable stream of Node.js is an AsyncIterable. */
 export type Source =
@@ -57,6 +58,7 @@ export function itemsOf(source: Source): AsyncGenerator<unknown, void> {
 
 /** Returns the bytes of a chunk. Text becomes UTF-8. */
 export function toBytes(chunk: unknown): Uint8Array {
+  if (typeof chunk === "string") checkUTF8("the text for a program", chunk);
   const bytes = typeof chunk === "string" ? encode(chunk) : bytesOf(chunk);
   if (!bytes) throw new TypeError(`a program takes bytes or text, not a value of type ${typeof chunk}`);
   return bytes;

@@ -53,3 +53,17 @@ test("the other functions refuse unknown options, too", async (t) => {
   await refuses(() => withJob({ after: { result: 1 } }, () => {}), /^after has no option result; it takes { results,/);
   await refuses(() => serve({}, { concurrency: 4 }), /^serve has no option concurrency/);
 });
+
+test("half of a surrogate pair is refused where it would become U+FFFD", async (t) => {
+  const { client, requests } = await serving(t, []);
+  const half = "😀".slice(0, 1);
+  await refuses(() => client.exec("p", ["😀", half]), /surrogate/);
+  await refuses(() => client.startExec("p", [half]), /surrogate/);
+  for (const options of [{ env: { A: half } }, { env: { [half]: "a" } }, { dir: half }, { fetch: [half] }]) {
+    await refuses(() => client.exec("p", [], options), /surrogate/);
+  }
+  await refuses(() => client.addSchedule("n", "p/run", { cron: "@daily", args: [half] }), /surrogate/);
+  await refuses(() => client.retry("id", { env: { A: half } }), /surrogate/);
+  await refuses(() => client.call("a/b", 1, { key: half }), /surrogate/);
+  assert.equal(requests.length, 0);
+});
