@@ -6,7 +6,7 @@ import type { CancelOptions, Job, Output } from "./job.js";
 import { Manifest } from "./manifest.js";
 import { map, type MapOptions } from "./map.js";
 import * as names from "./names.js";
-import { checkOptions } from "./options.js";
+import { checkFilled, checkOptions } from "./options.js";
 import type { Parent } from "./parent.js";
 import {
   type Attempts, complete, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
@@ -359,6 +359,7 @@ async function call<Result>(
   options: CallOptions,
 ): Promise<Result> {
   const { key, signal, timeout, instance, onInstance, onLog } = options;
+  checkFilled({ key });
   const plain = actorRequest(target, arg);
   const request = withQueueOptions(plain, options);
   const isQueued = request.query?.ordered ?? request.query?.background;

@@ -23,3 +23,10 @@ export function checkOptions<Options extends object, const Names extends readonl
     throw new TypeError(`${what} has no option ${given}; ${meant ? `write ${meant}` : `it takes { ${names.join(", ")} }`}`);
   }
 }
+
+/** Throws for an option that is given but blank. Its header would be left out, so it would do nothing. */
+export function checkFilled(options: Record<string, string | undefined>): void {
+  for (const [name, text] of Object.entries(options)) {
+    if (typeof text === "string" && text.trim() === "") throw new TypeError(`${name} is empty; leave it out, or pass a text`);
+  }
+}

@@ -8,6 +8,7 @@ import { bytesOf } from "./json.js";
 import { ignoreUncaughtCancels, visitorLeft } from "./middleware.js";
 import { pageLeft, pageShown } from "./page.js";
 import { offline } from "./offline.js";
+import { checkFilled } from "./options.js";
 import { type Parent, parentHeader } from "./parent.js";
 import { type QueuedRunOptions, withQueueOptions } from "./queue.js";
 import { sendStart } from "./start.js";
@@ -241,6 +242,7 @@ async function enqueue(gateway: Gateway, request: Request, options: StartOptions
 export async function start(gateway: Gateway, plain: Request, parent: Parent, options: StartOptions): Promise<Run> {
   if (bytesOf(plain.body)) plain = jsonRequest([...plain.path], plain.body); // A run keeps bytes as base64 text.
   const { label, batch, key, unattended, timeout, signal, priority, group, atOnce } = options;
+  checkFilled({ key, batch });
   const request = withQueueOptions(plain, options);
   const queue = options.queue || [priority, group, atOnce, request.query?.background].some((option) => option !== undefined);
   const headers = {

@@ -6,6 +6,7 @@ import type { Frame } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job, type JobSpec, type Output } from "./job.js";
 import { bytesOf, stringify } from "./json.js";
+import { checkFilled } from "./options.js";
 import { pageShown } from "./page.js";
 import { type Parent, parentHeader } from "./parent.js";
 import { duration } from "./waiting.js";
@@ -125,6 +126,7 @@ export function openWork<Value, Result>(
 ): Promise<Job<Value, Result>> {
   const { signal, timeout, input, keepsInput, isProgram, instance, onInstance, onLog } = options;
   duration(timeout, "timeout");
+  checkFilled({ instance });
   const deadline = Math.min(performance.now() + (timeout ?? Infinity), parent.deadline ?? Infinity);
   const { traceparent, tracestate, baggage } = parent;
   const own = { "X-Tandem-Parent": parentHeader(parent), "X-Tandem-Instance": instance, "X-Tandem-Logs": onLog && "true" };

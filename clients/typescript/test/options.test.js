@@ -67,3 +67,13 @@ test("half of a surrogate pair is refused where it would become U+FFFD", async (
   await refuses(() => client.call("a/b", 1, { key: half }), /surrogate/);
   assert.equal(requests.length, 0);
 });
+
+test("an empty key, batch or instance is refused", async (t) => {
+  const { client, requests } = await serving(t, []);
+  for (const blank of ["", " "]) {
+    for (const method of ["call", "start"]) await refuses(() => client[method]("a/b", 1, { key: blank }), /^key is empty/);
+    await refuses(() => client.startExec("p", [], { batch: blank }), /^batch is empty/);
+    await refuses(() => client.stream("a/b", 1, { instance: blank }), /^instance is empty/);
+  }
+  assert.equal(requests.length, 0);
+});
