@@ -91,6 +91,8 @@ type Run struct {
 	IsRepeatable bool `json:"-" cbor:"49,keyasint,omitempty"`
 	// IsOverdue says that its Go handler has outlasted the grace period of a stop. It counts only while the run is running.
 	IsOverdue bool `json:"-" cbor:"50,keyasint,omitempty"`
+
+	ResultIsBytes bool `json:"result_is_bytes,omitempty" cbor:"51,keyasint,omitempty" doc:"Its endpoint has returned bytes, so its result is their base64."`
 }
 
 // The states of a [Run].

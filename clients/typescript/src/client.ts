@@ -24,10 +24,7 @@ import type {
 } from "./typed.js";
 import { actorRequest, type InstanceOptions, type LogOptions, openWork, type Target, type WorkOptions } from "./work.js";
 
-/**
- * With an option of the queue, the argument must be JSON, and bytes are returned as base64 text, as for any run. The
- * call still ends with its caller.
- */
+/** With an option of the queue, the argument must be JSON. The call still ends with its caller. */
 export interface CallOptions extends WorkOptions, InstanceOptions, LogOptions, QueueOptions {
   /** A repeated call with this key gets the first answer, if it reaches the same gateway. */
   key?: string;

@@ -26,7 +26,7 @@ export interface Frame {
   /** The page of a program that has failed. */
   link?: string;
   /** The last frame of a run has this, unless only the connection has ended. */
-  run?: object;
+  run?: { result_is_bytes?: boolean };
   progress?: Progress;
   /** How many bytes the frame took in the answer. The parser sets it. */
   length?: number;

@@ -5,7 +5,7 @@ import { BadRequest, ConnectionLost, errorOf, extend, NotFound, Unavailable } fr
 import type { Frame } from "./frames.js";
 import type { Gateway, Request } from "./gateway.js";
 import { type CancelOptions, Job, type JobSpec, type Output } from "./job.js";
-import { bytesOf, stringify } from "./json.js";
+import { bytesOf, fromBase64, stringify } from "./json.js";
 import { checkFilled } from "./options.js";
 import { pageShown } from "./page.js";
 import { type Parent, parentHeader } from "./parent.js";
@@ -149,7 +149,8 @@ export function openWork<Value, Result>(
             if (frame.type === "value" && request.query?.call) { // Only this shows that a queued call streams.
               throw new BadRequest({ code: "streams", detail: "the endpoint returns a stream; use start and attach" });
             }
-            yield frame;
+            const { run, result } = frame; // A queued call is a run, which keeps bytes as base64 text.
+            yield run?.result_is_bytes && typeof result === "string" ? { ...frame, result: fromBase64(result) } : frame;
           }
           return;
         } catch (error) {

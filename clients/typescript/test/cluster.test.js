@@ -53,6 +53,19 @@ test("a function of a worker keeps large integers exact", async () => {
   assert.equal(await client.call("demo/square", 10n ** 16n + 1n), 100000000000000020000000000000001n);
 });
 
+test("a queued call returns bytes as bytes, and text as text", async () => {
+  const queued = { retries: 1 };
+  assert.deepEqual(await client.call("probe/decoded", "AP8B", queued), new Uint8Array([0, 255, 1]));
+  assert.deepEqual(await client.call("probe/decoded", "", queued), new Uint8Array());
+  assert.equal(await client.call("probe/same", "AP8B", queued), "AP8B");
+});
+
+test("text for a program that UTF-8 cannot hold fails the job", async () => {
+  for (const options of [{ input: "\ud83d" }, { send: { "a.txt": "\ud83d" } }]) {
+    await assert.rejects(sh("cat", options), { name: "TypeError", message: /surrogate/ });
+  }
+});
+
 test("map takes a function, and exec collects fetched files", async () => {
   const pack = (input, signal) => client.exec("gzip", ["a.txt"], { send: { "a.txt": input }, fetch: ["*.gz"], signal });
   const results = await all(client.map(pack, ["a", "bb"]));

@@ -10,6 +10,7 @@ const held = new Set();
 serve({
   same: (arg) => arg,
   types: (values) => values.map((value) => typeof value),
+  decoded: (text) => Buffer.from(text, "base64"),
   pid: () => process.pid,
   say(text) {
     console.log(text);

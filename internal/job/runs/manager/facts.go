@@ -25,6 +25,7 @@ type answer struct {
 	lateResult value.JSON // What a Go handler has returned, if a stop has then replaced that with its own error.
 
 	hasResult    bool  // The actor has sent one. If err is set, too, the result is no JSON.
+	isBytes      bool  // That result, or lateResult, is the base64 of bytes.
 	looksRefused bool  // Judged by err alone, nothing has run.
 	expired      error // The timeout or the lease at which the guard has ended the work, or nil.
 	isUnreturned bool  // The handler has outlasted its call, and nobody has seen it return.

@@ -110,7 +110,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 	last := s.Finish(m.left)
 	a.Facts = last.Facts()
 	if a.IsDone && late != nil {
-		a.lateResult = lateJSON(late)
+		a.lateResult, a.isBytes = lateJSON(late)
 	}
 	// A task that fails before it reports its start fails the request that waits for that. A queued run has none.
 	// The client must not take the error of the task for a refusal, though, or it would start the run elsewhere.
@@ -131,12 +131,14 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 }
 
 // lateJSON converts the result of a Go endpoint, and returns nil if it has no JSON.
-func lateJSON(payload []byte) value.JSON {
-	converted, err := value.Defer(payload, func() bool { return false }).JSON()
+func lateJSON(payload []byte) (_ value.JSON, isBytes bool) {
+	sent := value.Defer(payload, func() bool { return false })
+	converted, err := sent.JSON()
 	if err != nil {
-		return nil
+		return nil, false
 	}
-	return converted.OrNull()
+	_, isBytes = sent.SentBytes()
+	return converted.OrNull(), isBytes
 }
 
 // goAttempt returns what the handler learns about r.

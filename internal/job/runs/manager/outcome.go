@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -96,6 +97,8 @@ func decideOutcome(f *facts) outcome {
 	if f.isCanceled && !o.isSnooze() {
 		o.nameCancel(f)
 	}
+	// The bytes of a Python caller are a packed value, which others read as plain JSON.
+	o.end.Run.ResultIsBytes = f.isBytes && o.cause == nil && f.run.Format != tagged.FormatTags
 	o.noRetry = o.noRetry || o.isDone || f.forbidsRetry(o.cause)
 	return o
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -213,6 +214,16 @@ func TestOutcome_R19_cancelOfFinishedWorkKeepsItsReason(t *testing.T) {
 	f := facts{answer: answer{Facts: attempt.Facts{IsDone: true}, err: stop, sent: stop}, stop: stop, isCanceled: true}
 	if end := decideOutcome(&f).end; end.Run.Reason != "pressed Stop" || !strings.Contains(end.Stack, "its work was done") {
 		t.Errorf("the reason is %q, and the detail %q", end.Run.Reason, end.Stack)
+	}
+}
+
+func TestOutcome_marksAResultOfBytesUnlessItIsPacked(t *testing.T) {
+	t.Parallel()
+	for format, want := range map[string]bool{tagged.FormatPlain: true, tagged.FormatGo: true, tagged.FormatTags: false} {
+		f := facts{answer: answer{hasResult: true, isBytes: true}, run: journal.Run{Format: format}}
+		if got := decideOutcome(&f).end.Run.ResultIsBytes; got != want {
+			t.Errorf("with the format %s, the result counts as bytes: %t", format, got)
+		}
 	}
 }
 

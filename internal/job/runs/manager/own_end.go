@@ -29,7 +29,7 @@ func (m *Manager) takeOwnEnd(r *run, a *answer) {
 		}
 		end.Result = result.OrNull()
 	}
-	*a = answer{Facts: a.Facts, end: end, hasResult: own.Exit == nil}
+	*a = answer{Facts: a.Facts, end: end, hasResult: own.Exit == nil, isBytes: own.Result.Bytes != nil}
 }
 
 // takeLateResult gives a the result that a stop has crossed, if that counts, so that a large one is stored before the end.

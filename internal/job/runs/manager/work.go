@@ -117,6 +117,7 @@ func (m *Manager) work(r *run, p *cluster.Portal, spec *job.Spec) answer {
 			a.end.Result = result.OrNull()
 		}
 		a.hasResult = true
+		_, a.isBytes = ended.Result.SentBytes()
 	}
 	return a
 }
