@@ -105,6 +105,23 @@ func TestLocal_takesTheFlagForHiding(t *testing.T) {
 	a.expectReadable("open", `node\n`, keys+"/node")
 }
 
+func TestApp_getsNoSecretWhileItIsImported(t *testing.T) {
+	t.Parallel()
+	inEachWay(t, func(t *testing.T, before []string, _ bool) {
+		a := newLoneTandem(t, "").withHome()
+		token, python := filepath.Join(t.TempDir(), "token"), filepath.Join(t.TempDir(), "python")
+		put(t, token, "token")
+		// Another process writes the program, because one that our forks have open for writing cannot start.
+		succeed(t, exec.Command("sh", "-c", `printf '#!/bin/sh\neval "$4" >&2\n' >$0; chmod +x $0`, python).Run())
+		a.env = append(a.env, "TANDEM_TOKEN_FILE="+token, "TANDEM_SECRET=secret", "TANDEM_DATABASE=database", "OWN=kept")
+		app := `echo "sees $OWN$TANDEM_TOKEN_FILE$TANDEM_SECRET$TANDEM_DATABASE$(grep -s . ` + token + `) only"`
+		node := a.startAfter(before, "start", "--hide-keys", "--python", python, "--app", app)
+		if seen := node.prints(1, `^sees (.*) only$`)[1]; seen != "kept" {
+			t.Errorf("the import sees %q", seen)
+		}
+	})
+}
+
 func checkHiddenSecrets(t *testing.T, before []string, hasNamespace bool) {
 	a := newLoneTandem(t, "").withHome()
 	home := strings.TrimPrefix(a.env[0], "HOME=")

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tandem-actors/tandem/internal/base/usertext"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/command/appcode"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -113,7 +112,7 @@ func (a *apps) importAll(ctx context.Context, others poolset.Configs, stderr io.
 
 // add adds the pools and tools of the named app to a. others has the pools that belong to no app.
 func (a *apps) add(ctx context.Context, python python, name string, others poolset.Configs, stderr io.Writer) (settings.List, error) {
-	hiding := a.secrets.HidingFor(secrets.Named{Files: []string{usertext.Env(secrets.TokenFileVar)}})
+	hiding := a.secrets.HidingFor(secrets.Named{})
 	text, code, err := python.askSettings(ctx, name, hiding, stderr)
 	if code != nil {
 		a.codes = append(a.codes, code)
