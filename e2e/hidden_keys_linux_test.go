@@ -105,6 +105,22 @@ func TestLocal_takesTheFlagForHiding(t *testing.T) {
 	a.expectReadable("open", `node\n`, keys+"/node")
 }
 
+func TestLocal_hidesLoginsWithLandlockOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	forbid.NeedLandlock(t)
+	forbid.Namespaces(t)
+	a := newLoneTandem(t, "").withHome()
+	logins := strings.TrimPrefix(a.env[0], "HOME=") + "/.config/tandem/clusters.json"
+	succeed(t, os.MkdirAll(filepath.Dir(logins), 0o700))
+	put(t, logins, "{}")
+	for readable, flags := range map[string][]string{`clusters.json\n`: nil, ``: {"--hide-keys"}} {
+		local := a.start(append([]string{"local", "--nodes=1", "--pool=shell=sh -c"}, flags...)...)
+		local.prints(1, `find the cluster by themselves`)
+		a.expectReadable("shell", readable, logins)
+		local.stop(syscall.SIGTERM)
+	}
+}
+
 func TestApp_getsNoSecretWhileItIsImported(t *testing.T) {
 	t.Parallel()
 	inEachWay(t, func(t *testing.T, before []string, _ bool) {
