@@ -96,7 +96,7 @@ func TestPatches_mergeAsTheREADMESays(t *testing.T) {
 		nodes, handover := all["Deployment/tandem-node"], all["Deployment/tandem-handover"]
 		wantYAML(t, []any{at(nodes, "spec", "replicas"), at(handover, "spec", "replicas")}, "[0, 2]")
 		c := at(pod(nodes), "containers", 0)
-		wantYAML(t, []any{at(c, "workingDir"), at(c, "livenessProbe"), at(c, "args", 0)}, "[/tmp, null, run]")
+		wantYAML(t, []any{at(c, "workingDir"), at(c, "livenessProbe"), at(c, "args", 0)}, "[/tmp, null, start]")
 		c = at(pod(handover), "containers", 0)
 		wantYAML(t, []any{at(c, "args"), at(c, "env"), at(c, "volumeMounts", 2)}, "[[a], [], {name: tmp, mountPath: /x}]")
 	}
