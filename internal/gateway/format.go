@@ -10,13 +10,14 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/stored"
+	"github.com/tandem-actors/tandem/internal/stored/formats"
 )
 
 // This file records the format of an argument, and gives each reader a format that it knows. See package tagged.
@@ -90,12 +91,12 @@ func (a *answers) formatOf(text []byte) (string, error) {
 	if err != nil || format != "" {
 		return format, err
 	}
-	return tagged.EarlierAnswerFormat(text), nil
+	return formats.OfAnswer(text), nil
 }
 
 // convert returns one answer as the reader wants it. If it has no such form, the error is a problem.
 func (a *answers) convert(text []byte) ([]byte, error) {
-	text = gojson.Reveal(text)
+	text = stored.Reveal(text)
 	if a.wantsTags {
 		return text, nil
 	}

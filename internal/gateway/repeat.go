@@ -8,12 +8,12 @@ import (
 	"slices"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/stored"
 )
 
 // This file says which requests with the same id or key are repeats of each other.
@@ -39,21 +39,20 @@ func (in *runInput) hashes(owner string, query url.Values, body []byte, format s
 	}
 	all := queue.RequestHashes{sum("", body)}
 	if tagged.IsFromGo(format) && !isBinary(in.Type) {
-		// Up to 0.6.0, Go has written 10.0 as 10. Its processes compare only the first hash. Its gateways hash what
-		// a later client has sent. A marshaler has always written its own fractions.
-		if sent := gojson.Hide(body); len(sent) < len(body) {
-			all = queue.RequestHashes{sum("", gojson.AsBefore(sent)), sum("", sent), all[0]}
+		// These come first, because a stored claim has only the first hash.
+		for i, form := range stored.HashedForms(body) {
+			all = slices.Insert(all, i, sum("", form))
 		}
 	}
 	if in.Fresh && in.Key == "" { // The client has made up the id, and repeats only these very bytes.
 		return all
 	}
 	if format == tagged.FormatTags && in.mode.Policy().AtLeastOnce && in.mode.LostAfter == 0 {
-		// Python 0.7.0 has sent the preset of a function without its lease, and stores have the hashes of those requests.
-		stored := *in
-		stored.mode.Options = in.mode.Spelled(actorname.IsEntity(in.Name))
-		stored.mode.LostAfter = 0
-		all = append(all, stored.hashes(owner, query, body, format)...)
+		// A stored hash may have the preset of a Python function as its single options, without its lease.
+		spelled := *in
+		spelled.mode.Options = in.mode.Spelled(actorname.IsEntity(in.Name))
+		spelled.mode.LostAfter = 0
+		all = append(all, spelled.hashes(owner, query, body, format)...)
 	}
 	if in.Digest != "" {
 		all = append(all, sum("digest ", []byte(in.Digest)))

@@ -13,8 +13,8 @@ const module = "github.com/tandem-actors/tandem"
 
 // library is what programs import, with the folders below it.
 var library = []string{
-	"identity", "telemetry", "internal/base", "internal/codec", "fault", "context", "internal/link", "internal/process", "transport",
-	"internal/trust", "internal/user", "internal/protocol", "internal/runproto", "discovery", "internal/journal", "worker", "internal/actor", "cluster",
+	"identity", "telemetry", "internal/base", "internal/stored", "internal/codec", "fault", "context", "internal/link", "internal/process", "transport",
+	"internal/trust", "internal/user", "internal/protocol", "internal/runproto", "discovery", "internal/journal", "internal/stored/formats", "worker", "internal/actor", "cluster",
 }
 
 // uses has one rule for each folder: the other folders that its packages may import. Tests may import more.
@@ -22,7 +22,8 @@ var uses = map[string][]string{
 	"identity":          nil,
 	"telemetry":         nil,
 	"internal/base":     {"identity"},
-	"internal/codec":    {"internal/base"},
+	"internal/stored":   nil,
+	"internal/codec":    {"internal/base", "internal/stored"},
 	"fault":             {"identity", "internal/base", "internal/codec"},
 	"context":           {"identity", "fault"},
 	"internal/link":     {"identity", "internal/base", "fault"},
@@ -39,6 +40,10 @@ var uses = map[string][]string{
 	"internal/actor":    append(libraryBelow("internal/actor"), "internal/enroll"),
 	"cluster":           libraryAnd("internal/enroll"),
 
+	// Each package of internal/stored is a folder of its own, below the code whose data it upgrades.
+	"internal/stored/formats": {"internal/codec", "internal/journal"},
+	"internal/stored/records": libraryAnd("internal/job"),
+
 	"clustertest": libraryAnd("internal/simcluster", "internal/job", "internal/gateway", "internal/registrar"),
 	"builtin":     library,
 	"client":      libraryAnd("internal/job", "internal/gateway"),
@@ -48,7 +53,7 @@ var uses = map[string][]string{
 	"internal/viewer":    libraryAnd("internal/serve", "internal/job"),
 	"internal/lookup":    libraryAnd("internal/serve", "internal/job", "internal/viewer"),
 	"internal/gateway":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer"),
-	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer", "internal/enroll"),
+	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer", "internal/enroll", "internal/stored/records"),
 	"internal/node":      libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll"), // Never internal/command: programs start nodes and servers, too.
 	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin", "internal/node"),
 	"service":            libraryAnd("internal/node"),
@@ -76,6 +81,9 @@ func libraryBelow(folder string) []string {
 // folderOf returns the key in uses for a package.
 func folderOf(pkg string) string {
 	names := strings.Split(pkg, "/")
+	if strings.HasPrefix(pkg, "internal/stored/") {
+		return pkg
+	}
 	if names[0] == "internal" {
 		return "internal/" + names[1]
 	}

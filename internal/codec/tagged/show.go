@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tandem-actors/tandem/internal/base/gojson"
+	"github.com/tandem-actors/tandem/internal/stored"
 )
 
 const (
@@ -41,8 +41,8 @@ func ShowArguments(format string, text []byte) []byte {
 	return withoutMark(Show(text))
 }
 
-// Summary renders a run's arguments for people. It may return only the start, and leaves out bytes. It also takes the
-// summary that an earlier release has cut from the arguments.
+// Summary renders a run's arguments for people. It may return only the start, and leaves out bytes. text may also be only
+// the start of the arguments.
 func Summary(format string, text []byte) []byte {
 	switch {
 	case HasMagicText(text) && (format == "" || format == FormatTags):
@@ -53,6 +53,22 @@ func Summary(format string, text []byte) []byte {
 	var p printer
 	p.value(text[:min(len(text), summaryInput)], 0)
 	return withoutMark(p.out)
+}
+
+// HasMark reports whether arguments, as JSON or as packed bytes, end with the member "$exact", as those of the Python package do.
+func HasMark(arg []byte) bool {
+	if HasMagicText(arg) {
+		arg = fromText(arg, headEnd(fromText(arg, headStart)))
+	}
+	if HasMagic(arg) {
+		arg, _ = splitHead(arg)
+	}
+	return bytes.HasSuffix(arg, []byte(`{"$exact":1}`)) || bytes.HasSuffix(arg, []byte(`,"$exact":1}`))
+}
+
+// hasTags reports whether an argument in that format has tags. Without a format, its mark decides.
+func hasTags(format string, arg []byte) bool {
+	return format == FormatTags || format == "" && HasMark(arg)
 }
 
 // withoutMark removes the member "$exact", which marks arguments as being of this format. It overwrites text.
@@ -70,7 +86,7 @@ type View func(text []byte) []byte
 func NewView(usesFormat func() bool) View {
 	usesFormat = sync.OnceValue(usesFormat)
 	return func(text []byte) []byte {
-		if text = gojson.Reveal(text); !DependsOnFormat(text) || !usesFormat() {
+		if text = stored.Reveal(text); !DependsOnFormat(text) || !usesFormat() {
 			return text
 		}
 		if shown := Show(text); json.Valid(shown) {

@@ -3,7 +3,7 @@
 // that as base64 text. The module _tagged of the Python package defines the format.
 //
 // Each job has a format, such as [FormatTags], which holds for its argument and its answers. A client names it in its
-// content type. It travels beside the argument, and a run stores it. Earlier releases record none: see [EarlierFormat].
+// content type. It travels beside the argument, and a run stores it. Package stored/formats judges runs that have none.
 //
 // Nodes pass values on as they are. A gateway makes them [Plain] for other readers, and [Show] is for people.
 //

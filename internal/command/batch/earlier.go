@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -125,7 +124,7 @@ func fateOf(run *journal.Run) fate {
 	switch {
 	case run.State == journal.RunOK:
 		return succeeded
-	case runs.IsInDoubt(run), queue.IsLostByTime(run):
+	case runs.IsInDoubt(run), run.LostByTime:
 		return inDoubt
 	case !run.IsOver():
 		return goesOn

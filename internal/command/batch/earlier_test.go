@@ -8,7 +8,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/command/remote"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
@@ -98,7 +97,7 @@ func TestPlan_awaitsTheTrueEndOfAFollowedRunThatIsLostByTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &oneRun{run: journal.Run{ID: identity.New(), State: journal.RunLost, Ended: time.Now(), Reason: "silent" + queue.MayHaveSucceeded}}
+	c := &oneRun{run: journal.Run{ID: identity.New(), State: journal.RunLost, Ended: time.Now(), LostByTime: true}}
 	a := &attempt{task: b.tasks[0], result: remote.Result{ID: c.run.ID}}
 	a.takeEnd(&c.run)
 	r := &runner{plan: &plan{Batch: b}, cluster: c, files: files}

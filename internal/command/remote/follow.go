@@ -19,6 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/stored/formats"
 )
 
 // Limit (failures): Time in which a command that does not follow a run tries to read the rest of its output: {}. The
@@ -163,7 +164,7 @@ func viewOf(ctx context.Context, c Cluster, run journal.Run) tagged.View {
 		}
 		ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 		defer stop()
-		return tagged.EarlierFormat(c.arguments(ctx, run)) == tagged.FormatTags
+		return formats.OfArgument(c.arguments(ctx, run)) == tagged.FormatTags
 	})
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/grant"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -200,7 +199,7 @@ func List(ctx context.Context, n *cluster.Node, f Filter) (Runs, error) {
 		client.Actors = actorname.SetOf(f.Actor)
 	}
 	list, err := client.List(ctx, q)
-	if queue.IsRefusedList(&list) { // A refusal must not look like an owner without runs.
+	if list.IsRefused { // A refusal must not look like an owner without runs.
 		return Runs{}, web.Problemf(http.StatusForbidden, string(job.CodeNotAllowed), "%s", list.Doubt)
 	}
 	answer := RunsOf(list, failures.Client{Node: n}.Retries(ctx, list.Runs))

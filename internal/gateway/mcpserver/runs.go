@@ -14,7 +14,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
@@ -22,6 +21,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/stored"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 	"github.com/tandem-actors/tandem/internal/viewer"
 )
@@ -257,7 +257,7 @@ func (r *result) replay(ctx context.Context, client runs.Attacher, end runs.End)
 			return nil
 		},
 	})
-	r.value = gojson.Reveal(end.Result)
+	r.value = stored.Reveal(end.Result)
 	r.exit = end.Exit
 	r.source = end.Run.Actor
 	switch {

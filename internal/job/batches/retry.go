@@ -216,9 +216,9 @@ func findFailures(ctx context.Context, list runs.Lister, s Selection, me string)
 func failureOf(r *journal.Run) failure {
 	f := failure{repeat: repeat{r.ID, job.Owner(r.By)}, batch: r.Batch, hasGroup: r.Group != "", isDrained: r.Drained}
 	switch {
-	case r.State == journal.RunLost && !queue.HasNeverBegun(r):
+	case r.State == journal.RunLost && !r.NeverBegun:
 		f.kind = AlsoLost
-	case queue.IsReplaced(r):
+	case r.Replaced:
 		f.kind = AlsoReplaced
 	case r.State == journal.RunCanceled && !r.Drained:
 		f.kind = AlsoCanceled

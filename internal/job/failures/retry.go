@@ -120,7 +120,7 @@ func (s *Source) openRuns(q Query, before identity.UUID, skipsDrained bool) (a a
 		// Only the fields that decide whether and in which order a run is retried are sent.
 		a.Open = append(a.Open, journal.Run{
 			ID: f.ID, By: f.By, Batch: f.Batch, Group: f.Group, State: f.State, Reason: clipMessage(f.Reason),
-			Begun: f.Begun, Ended: f.Ended, NeverBegun: f.NeverBegun, Drained: f.Drained,
+			Begun: f.Begun, Ended: f.Ended, NeverBegun: f.NeverBegun, Replaced: f.Replaced, Drained: f.Drained,
 		})
 	})
 	if len(x.doubts) > 0 {

@@ -12,6 +12,9 @@ import (
 // A run that is canceled and then lost stays lost, because nobody has seen the cancel end its work. This file makes it
 // name that cancel all the same.
 
+// MayHaveSucceeded ends the reason of a run that has [journal.Run].LostByTime.
+const MayHaveSucceeded = "; it may have succeeded"
+
 // cancelNote begins the part of a lost run's reason that names its cancel.
 const cancelNote = "; it was canceled by "
 
@@ -44,7 +47,6 @@ func addCancel(r *journal.Run, by identity.ActorID, text string) {
 	if r.State != journal.RunLost || r.Canceller.Name != "" {
 		return
 	}
-	r.LostByTime = IsLostByTime(r)
 	r.Canceller, r.Reason = by, strings.TrimSuffix(r.Reason, MayHaveSucceeded)+cancelNote+text
 	if r.LostByTime {
 		r.Reason += MayHaveSucceeded

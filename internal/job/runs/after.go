@@ -407,7 +407,7 @@ func (r AfterReader) firstError(ctx context.Context, depth int) (*End, error) {
 // causeOf returns the error for which the run of end was canceled while it waited, and otherwise end itself.
 func (r AfterReader) causeOf(ctx context.Context, end *End, record *journal.RunRecord, depth int) *End {
 	run := &end.Run
-	kind := queue.CanceledAfter(run)
+	kind := run.CanceledAfter
 	if kind == "" || !run.Begun.IsZero() || depth == 0 {
 		return end
 	}

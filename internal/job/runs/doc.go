@@ -35,7 +35,7 @@
 // requests for the queue. in_order.go queues many at once. reader.go, peek.go and replay.go read output, and await_end.go gets only the end.
 // cancel.go, stop.go, batch.go and kept.go cancel, after resolve.go has asked a registrar (ids.go) what an id means.
 // follow.go takes a reader from one attempt (attempt.go) to the next. tree.go cancels and awaits descendants.
-// protocol.go, frame.go and record.go have what managers send and store. earlier.go reads records of release 0.4.
+// protocol.go, frame.go and record.go have what managers send and store.
 //
 // With call.go, an entrance reports a failed call. Readers get what a function prints only if they ask for it
 // (printed.go). tail.go has the output that outlasts the crash of a node.

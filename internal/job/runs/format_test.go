@@ -6,6 +6,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/stored/formats"
 )
 
 func TestFormat_isInferredOnlyForEarlierReleases(t *testing.T) {
@@ -24,7 +25,7 @@ func TestFormat_isInferredOnlyForEarlierReleases(t *testing.T) {
 		{"earlier private", "", marked, true, ""},
 	} {
 		record := RecordOf(identity.New(), identity.ActorID{}, "alice", &job.Spec{Arg: []byte(c.arg), Format: c.format}, c.isPrivate)
-		if got := formatIn(record); got != c.want {
+		if got := formats.OfRecord(record); got != c.want {
 			t.Errorf("%s: the format is %q, want %q", c.name, got, c.want)
 		}
 		record.Run.Format = "" // As a registrar of release 0.6 keeps it.

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/stored/formats"
 )
 
 // This file puts into the record of a run what is needed to do its job again, and reads that.
@@ -132,7 +133,7 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 	spec := job.Spec{
 		Options: o.Options, Endpoint: run.Endpoint, NoInput: o.NoInput || noInput, Unattended: o.Unattended, Kill: o.Kill,
 		Batch: run.Batch, AtOnce: o.AtOnce, Repeats: run.ID, Parent: run.Parent, Ancestors: run.Ancestors,
-		Inputs: o.Inputs, HideResults: o.HideResults, Format: formatIn(record),
+		Inputs: o.Inputs, HideResults: o.HideResults, Format: formats.OfRecord(record),
 	}
 	spec.Label, spec.Unique = run.Label, run.Unique
 	spec.Priority, spec.Group = run.Priority, run.Group
@@ -163,7 +164,7 @@ func (o *options) missingInput(record *journal.RunRecord) string {
 	run := &record.Run
 	// Only the report of the end says whether an endpoint was sent anything. A Partial record lacks that report from
 	// the node, and so does a run that was lost after it may have begun.
-	isUnreported := record.Partial || run.State == journal.RunLost && !queue.HasNeverBegun(run)
+	isUnreported := record.Partial || run.State == journal.RunLost && !run.NeverBegun
 	switch {
 	case o.NoInput:
 		return ""

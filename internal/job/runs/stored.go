@@ -12,10 +12,10 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	valuemeaning "github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
+	"github.com/tandem-actors/tandem/internal/stored"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -29,7 +29,7 @@ type StoredRequest struct {
 	Origin string       `cbor:",omitempty"` // See package grant.
 	Entity string       `cbor:",omitempty"` // The address of its entity, if that differs from the name in its record.
 	Format string       `cbor:",omitempty"` // That of Spec, whose encoding lacks it.
-	// Fractions has what the stored argument lacks; see [valuemeaning.WithFractions].
+	// Fractions has what the stored argument lacks; see [stored.WithFractions].
 	Fractions []byte `cbor:",omitempty"`
 }
 
@@ -152,7 +152,7 @@ func decodeRequest(data []byte) (r StoredRequest, err error) {
 		return r, fmt.Errorf("the store has a damaged request: %w", err)
 	}
 	r.Spec.Format = r.Format
-	if r.Spec.Arg, err = valuemeaning.WithFractions(r.Spec.Arg, r.Fractions); err != nil {
+	if r.Spec.Arg, err = stored.WithFractions(r.Spec.Arg, r.Fractions); err != nil {
 		return r, fmt.Errorf("the store has a damaged request: %w", err)
 	}
 	return r, nil

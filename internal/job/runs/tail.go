@@ -60,7 +60,7 @@ func (t *Tail) AddTo(record *journal.RunRecord) {
 
 // MayLackEnd reports whether run may have had output after the last frame that readers get, because it is lost.
 func MayLackEnd(run *journal.Run) bool {
-	return run.State == journal.RunLost && !queue.HasNeverBegun(run)
+	return run.State == journal.RunLost && !run.NeverBegun
 }
 
 // readTail gives r the output that the silent node of run has saved. A reader that has frames already gets none, because

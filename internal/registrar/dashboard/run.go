@@ -9,13 +9,13 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/gojson"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/internal/serve/web"
+	"github.com/tandem-actors/tandem/internal/stored"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -225,7 +225,7 @@ func (d *Dashboard) saveValue(w http.ResponseWriter, r *http.Request, u user, wh
 	c := d.contentsOf(ctx, run, what == "result")
 	value := c.args
 	if what == "result" {
-		value = gojson.Reveal(c.end.Result)
+		value = stored.Reveal(c.end.Result)
 	}
 	switch {
 	case len(value) > 0:

@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 // add validates a new run and queues it. If an earlier start has the same idempotency key, id or deduplication key, add
@@ -110,7 +111,7 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 		r.Summary = ""
 	}
 	// A client may have chosen an endpoint that looks marked. The run must be the same now as when it is loaded.
-	a.Waiting = *withoutMarks(&a.Waiting)
+	records.UpgradeWaiting(&a.Waiting)
 	if a.Waiting.Plan != nil {
 		// Only the client's retries are known so far. The function's own policy is added when the run is assigned.
 		setRetries(r, a.Waiting.Rules(runopt.Policy{}).Retries)

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/order"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 const (
@@ -39,7 +40,7 @@ func newAlarmTable(rd *round) *alarmTable {
 // later release, or is about to fail because its stored options were lost.
 func isLater(e *store.Entry) bool {
 	waitsForRun := hasOpenDependency(e) || isFollower(e)
-	lacksOptions := hasLostPlan(e.Waiting) || needsLaterRelease(e.Waiting)
+	lacksOptions := records.HasLostPlan(e.Waiting) || needsLaterRelease(e.Waiting)
 	return e.Waiting.IsDelayed || waitsForRun || lacksOptions
 }
 
@@ -87,14 +88,14 @@ func (at *alarmTable) setTimes(r *journal.Run, w *queue.Waiting) (refused queue.
 	return refused
 }
 
-// set schedules the next time at which the waiting run e needs attention. A run whose scheduling options were dropped
-// by a registrar of release 0.4 must fail at once, or it could start too early. A delayed run wakes when it is due, and
+// set schedules the next time at which the waiting run e needs attention. A run whose scheduling options were lost
+// must fail at once, or it could start too early. A delayed run wakes when it is due, and
 // a retry when it may return to the node where it failed. Any other run wakes only if it has an expiry.
 func (at *alarmTable) set(e *store.Entry) {
 	r, w := &e.Record.Run, e.Waiting
 	when := expiryOf(r)
 	switch {
-	case hasLostPlan(w):
+	case records.HasLostPlan(w):
 		when = at.round.now
 	case w.IsDelayed:
 		when = at.endOfDelay(e)

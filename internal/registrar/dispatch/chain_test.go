@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 func (goodPast) BatchRuns(context.Context, identity.UUID, string, int) ([]identity.UUID, error) {
@@ -35,6 +36,7 @@ func TestList_Q20IsStillAwaitedAsRelease060HasStoredIt(t *testing.T) {
 		member := w.begins(a, w.add())
 		id := w.add(afterAll(false, member.ID, w.begins(a, w.add()).ID))
 		w.entries[id].Waiting.AfterEnd = &queue.Outcome{State: journal.RunQueued}
+		records.UpgradeWaiting(w.entries[id].Waiting) // As a store does.
 		w.newTerm()
 		if given := w.ask(wants(a, 1)).Assigned; len(given) > 0 {
 			w.Fatalf("the run begins before its list has ended: %+v", given)

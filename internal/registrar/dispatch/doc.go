@@ -168,7 +168,7 @@
 // names.go checks the names that machines use.
 // adds.go splits a message with several starts. chain.go finds the steps of a chain.
 // entities.go has what differs for the runs of entities.
-// deploy.go finds code that fits a run. earlier.go reads what earlier releases have stored.
+// deploy.go finds code that fits a run.
 // later.go has the runs that need a later release. group_pause.go pauses groups that may have lost a run.
 // Each other subject has a type that owns its state:
 //

@@ -53,7 +53,7 @@ func (w *world) losesAfter(d time.Duration, id identity.UUID) {
 		w.Fatalf("the run is %q too early", w.entries[id].Record.Run.Verdict())
 	}
 	w.live(time.Second)
-	if r := &w.entries[id].Record.Run; !queue.IsLostByTime(r) || r.Ended.IsZero() {
+	if r := &w.entries[id].Record.Run; !r.LostByTime || r.Ended.IsZero() {
 		w.Fatalf("the run is %q since %v, want it lost by time", r.Verdict(), r.Ended)
 	}
 }

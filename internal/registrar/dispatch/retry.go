@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 const (
@@ -88,7 +89,8 @@ func (rt *retryTable) adopt(n *store.Note) {
 	if queue.Unmarshal(n.Data, t) != nil {
 		return
 	}
-	t.Waiting, t.Kept = withoutMarks(t.Waiting), withoutMarks(t.Kept)
+	records.UpgradeWaiting(t.Waiting)
+	records.UpgradeWaiting(t.Kept)
 	// Moves is the version of a run, and grows with each attempt. A nil template costs zero.
 	if old := rt.templates[t.Run.ID]; old == nil || old.Run.Moves <= t.Run.Moves {
 		rt.templates[t.Run.ID] = t

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/runproto/cron"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 // trustClockAfter is how long the clock must be before the start of a schedule until that follows it. So a clock that
@@ -101,7 +102,7 @@ func (st *scheduleTable) adopt(n *store.Note) {
 	if queue.Unmarshal(n.Data, &d) != nil || len(d.Past) == 0 {
 		return
 	}
-	restoreExtras(&d.Template.Waiting)
+	records.UpgradeSchedule(&d.Template.Waiting)
 	c := st.all[d.ScheduleKey]
 	// The records in st.replaced are deleted with the next commit.
 	if c == nil {

@@ -66,7 +66,7 @@ type queueState struct {
 func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	now := time.Now()
 	s := &queueState{
-		cfg: cfg, round: &round{store: plainTerm{term}, now: now},
+		cfg: cfg, round: &round{store: term, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
 		longerWaits: make(map[identity.UUID]time.Time),
 	}

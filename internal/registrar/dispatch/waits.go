@@ -89,8 +89,7 @@ func newWaitTable(
 
 // hasOpenDependency reports whether the waiting run e has a target that has not ended.
 func hasOpenDependency(e *store.Entry) bool {
-	isOpen := e.Waiting.AfterEnd == nil || e.Waiting.AfterEnd.State == listIsOpen
-	return e.Waiting.Plan != nil && e.Record.Run.After != identity.UUID{} && isOpen
+	return e.Waiting.Plan != nil && e.Record.Run.After != identity.UUID{} && e.Waiting.AfterEnd == nil
 }
 
 // targetOf returns what the run r depends on: the list or batch with the id r.After, the run with that id and all its

@@ -26,9 +26,6 @@ const (
 	namedMembers = 16
 )
 
-// listIsOpen is the state that release 0.6.0 stores in the AfterEnd of a run that still waits for a list (Q20).
-const listIsOpen = journal.RunQueued
-
 // A runList is a list of runs for which others wait (Q26).
 type runList struct {
 	members []identity.UUID

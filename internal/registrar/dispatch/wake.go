@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 // wakeDue handles the waiting runs whose timers (alarms) fired, such as for a delay or an expiry. Runs that no longer
@@ -37,8 +38,8 @@ func (s *queueState) wakeDue(ctx context.Context) error {
 // fired early is set again.
 func (s *queueState) wake(e *store.Entry) {
 	switch r, w := &e.Record.Run, e.Waiting; {
-	case hasLostPlan(w):
-		s.end(e, planLost)
+	case records.HasLostPlan(w):
+		s.end(e, ending{state: journal.RunFailed, reason: records.PlanLost})
 	case s.round.hasCome(expiryOf(r)):
 		// A run restored from a backup may have begun in time, so it does not expire. It waits until a user releases
 		// it, which sets a new alarm.
@@ -72,7 +73,7 @@ func (s *queueState) endWaits(t target, ids []identity.UUID, end *queue.Outcome)
 	}
 	how := canceledBy(&queue.Cancel{
 		By:     cmp.Or(end.Canceller, identity.ActorID{Name: t.owner, UUID: t.id}),
-		Reason: fmt.Sprintf(queue.WaitedFor+"%s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State),
+		Reason: fmt.Sprintf("it has waited for %s %s, which has ended as %s", t.kind, journal.Short(t.id), end.State),
 		Wave:   end.Cancel.Wave,
 		Span:   end.Cancel.Span,
 	})

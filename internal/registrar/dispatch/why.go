@@ -24,7 +24,7 @@ func WhyWaits(e *store.Entry, now time.Time) (*journal.Wait, *queue.Waiter) {
 	if !isQueued(e) {
 		return nil, nil
 	}
-	r, o := &e.Record.Run, orderOf(plainEntry(e))
+	r, o := &e.Record.Run, orderOf(e)
 	switch {
 	case needsLaterRelease(e.Waiting):
 		return waitForRelease(e.Waiting), nil

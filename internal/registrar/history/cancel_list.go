@@ -85,7 +85,7 @@ func (h *History) Cancels(owner string, limit int) (list []cancels.Summary, more
 	for _, e := range found {
 		var s cancels.Summary
 		// A client may choose the id of a list for its trace.
-		if e.IsSummary() && json.Unmarshal(e.AsNote().Data, &s) == nil {
+		if e.IsSummary() && json.Unmarshal(e.Note.Data, &s) == nil {
 			versions = append(versions, s)
 		}
 	}

@@ -54,15 +54,13 @@ func TestCancels_areListedOnceAndOutlastTheirRegistrars(t *testing.T) {
 	})
 }
 
-func TestCancels_listsTheNotesOfALaterRelease(t *testing.T) {
+func TestCancels_listsTheNotesOfAnotherRegistrar(t *testing.T) {
 	withEachStore(t, func(w *world, all []*registrar) {
 		summary := cancels.Summary{Time: time.Now(), Reason: "typo", Waiting: 1}
 		data, err := json.Marshal(summary)
 		w.check(err)
 		call := &journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "bob", State: journal.RunFailed, Call: true}}
-		for _, e := range entries(store.SummaryEntry(listID(""), summary.Time, data), store.CallEntry(call)) {
-			w.check(all[0].entries.Write(w.Context(), entries(&store.Entry{Note: e.AsNote()})))
-		}
+		w.check(all[0].entries.Write(w.Context(), entries(store.SummaryEntry(listID(""), summary.Time, data), store.CallEntry(call))))
 		if list, _, err := all[1].Cancels("", 10); err != nil || len(list) != 1 || list[0].Reason != "typo" {
 			w.Errorf("the cancels are %+v, %v", list, err)
 		}

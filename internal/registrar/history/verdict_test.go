@@ -215,11 +215,11 @@ func TestLoseByTime_leavesADoubtUntilTheNodeReports(t *testing.T) {
 	t.Parallel()
 	run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunQueued}
 	verdict := reportOf(run).LoseByTime(time.Now(), "is silent")
-	if got := &verdict.Record.Run; !queue.IsLostByTime(got) || got.NeverBegun {
+	if got := &verdict.Record.Run; !got.LostByTime || got.NeverBegun {
 		t.Errorf("the run is %q, want that it may have succeeded", got.Verdict())
 	}
 	run.State, run.Reason = journal.RunCanceled, store.VerdictCancel
-	if got := &store.Merge(verdict, reportOf(run)).Record.Run; got.State != journal.RunLost || queue.IsLostByTime(got) {
+	if got := &store.Merge(verdict, reportOf(run)).Record.Run; got.State != journal.RunLost || got.LostByTime {
 		t.Errorf("after its cancel, the run is %q, want it lost without a doubt", got.Verdict())
 	}
 }
@@ -257,7 +257,7 @@ func TestLoss_namesTheCancel(t *testing.T) {
 			}
 			w.pass(2 * time.Minute)
 			got := w.runAt("r0", run.ID)
-			if got.Canceller != omar || !strings.Contains(got.Reason, "wrong file") || queue.IsLostByTime(&got) == c.isReported {
+			if got.Canceller != omar || !strings.Contains(got.Reason, "wrong file") || got.LostByTime == c.isReported {
 				w.Errorf("%+v: the run is %q, with the canceller %v", c, got.Verdict(), got.Canceller)
 			}
 			if line := got.Explain().Lines()[1]; !strings.HasPrefix(line, "lost: its node") {

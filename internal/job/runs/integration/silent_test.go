@@ -10,7 +10,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -201,7 +200,7 @@ func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 		time.Sleep(time.Minute)
 		f.cluster.ReportGone(a.node)
 		for i, want := range []string{"lost: its node a has died; the run may have begun", "queued"} {
-			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() == got.IsOver() || queue.HasNeverBegun(&got) {
+			if got := f.listed(all[i+1]); got.Verdict() != want || got.Ended.IsZero() == got.IsOver() || got.NeverBegun {
 				f.Errorf("run %d is %+v, want %q", i+1, got, want)
 			}
 		}

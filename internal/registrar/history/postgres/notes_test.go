@@ -18,19 +18,10 @@ func TestNote_newKindsAreListedRestoredAndExpired(t *testing.T) {
 	s, url := openUnpruned(t, Config{Age: time.Hour})
 	list := journal.TraceID(identity.New())
 	var notes []*store.Entry
-	for _, isNew := range []bool{false, true} {
+	for range 2 {
 		call := store.CallEntry(&journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "bob", State: journal.RunFailed}})
 		summary := store.SummaryEntry(list, time.Now().Truncate(time.Second), []byte(identity.New().String()))
-		for _, e := range []*store.Entry{call, summary} {
-			later := &store.Entry{Note: e.AsNote()}
-			if accountOf(later) != accountOf(e) {
-				t.Errorf("the new form counts against %q, and the earlier one against %q", accountOf(later), accountOf(e))
-			}
-			if isNew {
-				e = later
-			}
-			notes = append(notes, e)
-		}
+		notes = append(notes, call, summary)
 	}
 	write(t, s, notes...)
 
@@ -51,7 +42,7 @@ func TestNote_newKindsAreListedRestoredAndExpired(t *testing.T) {
 			t.Errorf("the %s store lists %d calls and %d summaries, want 2 of each", name, len(calls), len(summaries))
 		}
 		for _, e := range notes {
-			if diff := cmp.Diff(e.AsNote(), read(t, s, e).AsNote()); diff != "" {
+			if diff := cmp.Diff(e.Note, read(t, s, e).Note); diff != "" {
 				t.Errorf("the %s store has changed a note: %s", name, diff)
 			}
 		}
@@ -61,7 +52,7 @@ func TestNote_newKindsAreListedRestoredAndExpired(t *testing.T) {
 	prune(t, s)
 	for _, e := range notes {
 		if read(t, s, e) != nil {
-			t.Errorf("%+v has not expired", e.AsNote())
+			t.Errorf("%+v has not expired", e.Note)
 		}
 	}
 }

@@ -331,6 +331,7 @@ func (s *stored) entry() (*store.Entry, error) {
 	case e.Note != nil && b.Data != nil:
 		e.Note.Data = b.Data
 	}
+	e.Upgrade()
 	return e, nil
 }
 

@@ -296,8 +296,7 @@ func (n *node) apply(e *raftpb.Entry) {
 		return
 	}
 	c := n.decode(e.GetData())
-	// Another process may have encoded the command, so drop nil and malformed entries.
-	entries := store.Valid(c.Entries)
+	entries := c.Entries
 	if c.IsImport && slices.ContainsFunc(entries, n.s.changesQueue) {
 		n.endLeaderTerm(errImported)
 	}
@@ -319,6 +318,8 @@ func (n *node) decode(data []byte) *store.Command {
 	}
 	c := new(store.Command)
 	panicIfUnfit(store.Unmarshal(data, c))
+	// Another process may have encoded the command, so drop nil and malformed entries.
+	c.Entries = store.Valid(c.Entries)
 	return c
 }
 

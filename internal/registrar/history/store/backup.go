@@ -149,6 +149,7 @@ func readBackup(r *bufio.Reader, yield func(*Entry) error) (Backup, error) {
 		case f.Entry == nil || !f.Entry.IsValid():
 			return Backup{}, badBackup("it has a kind of record of a later release")
 		}
+		f.Entry.Upgrade()
 		if err := yield(f.Entry); err != nil {
 			return Backup{}, err
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // callPrefix precedes an owner in the name under which its failed calls are counted. No owner has this character. The
-// stored sums of all releases have that name.
+// stored sums have that name.
 const callPrefix = "\x01"
 
 // CallShare returns how many bytes failed calls may use, of a limit. They are not part of its capacity (S25).
@@ -25,7 +25,7 @@ const callParts = 32
 
 // CallEntry returns the entry for the record of a failed call.
 func CallEntry(r *journal.RunRecord) *Entry {
-	return toEarlierCall(&Entry{Note: callNote(queue.CallID(r.Run.ID), r.Run.By, Marshal(r))})
+	return &Entry{Note: callNote(queue.CallID(r.Run.ID), r.Run.By, Marshal(r))}
 }
 
 func callNote(id identity.UUID, owner string, record []byte) *Note {
@@ -34,7 +34,7 @@ func callNote(id identity.UUID, owner string, record []byte) *Note {
 
 // IsCall reports whether e is a failed call. e may be nil.
 func (e *Entry) IsCall() bool {
-	return e != nil && (e.hasKind(NoteCall) || isEarlierCall(e))
+	return e != nil && e.hasKind(NoteCall)
 }
 
 // Call returns the failed call e without the rest of its record. It is zero if e is something else.

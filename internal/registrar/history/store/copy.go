@@ -71,9 +71,13 @@ func (s *Store) Copies(ids []identity.UUID, size int) (entries []*Entry, damaged
 	return entries, damaged, n
 }
 
-// Valid removes what is no entry from a list that another process has encoded.
+// Valid removes what is no entry from a list that has just been decoded, and upgrades the rest.
 func Valid(entries []*Entry) []*Entry {
-	return slices.DeleteFunc(entries, func(e *Entry) bool { return e == nil || !e.IsValid() })
+	entries = slices.DeleteFunc(entries, func(e *Entry) bool { return e == nil || !e.IsValid() })
+	for _, e := range entries {
+		e.Upgrade()
+	}
+	return entries
 }
 
 // Replace makes the entries with ids equal to the leader's copies, even where the local version is higher. If the

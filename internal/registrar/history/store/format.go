@@ -176,6 +176,7 @@ func decode(key, value []byte) *stored {
 	if id := e.ID(); key != nil && !bytes.Equal(key, id[:]) {
 		return nil
 	}
+	e.Upgrade()
 	return e
 }
 

@@ -158,7 +158,7 @@ func (e *Entry) keywords() (all []keyword) {
 func (e *Entry) Subjects() [][16]byte {
 	switch {
 	case e.IsSummary():
-		return [][16]byte{e.AsNote().List}
+		return [][16]byte{e.Note.List}
 	case e.Event != nil:
 		return subjectsOf(e.Event)
 	}

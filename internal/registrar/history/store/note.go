@@ -58,34 +58,18 @@ const (
 	ExpiresAsContent               // It also ages, and a full store removes it with the arguments, results and output of runs.
 )
 
-// AsNote returns the note that e is, or that it stands for in the form of an earlier release. Otherwise, and if e is nil,
-// it returns nil.
-func (e *Entry) AsNote() *Note {
-	switch {
-	case e == nil:
-		return nil
-	case isEarlierCall(e):
-		return fromEarlierCall(e)
-	case isEarlierSummary(e):
-		return fromEarlierSummary(e)
-	}
-	return e.Note
-}
-
 // Expiry returns how the note e expires. It is zero if e is no note.
 func (e *Entry) Expiry() Expiry {
 	switch {
-	case isEarlierCall(e):
-		return ExpiresAsCall
-	case isEarlierSummary(e):
-		return ExpiresFirst
 	case e.Note == nil:
 		return ExpiresOnRelease
+	case e.hasKind(NoteSize), e.hasKind(NoteAttempt): // Their kind says it.
+		return cmp.Or(e.Note.Expiry, ExpiresAsRun)
 	}
-	return cmp.Or(e.Note.Expiry, earlierExpiry(e.Note.Kind))
+	return e.Note.Expiry
 }
 
-// hasKind reports whether e is a note of that kind, in today's form.
+// hasKind reports whether e is a note of that kind.
 func (e *Entry) hasKind(kind NoteKind) bool { return e.Note != nil && e.Note.Kind == kind }
 
 // IsRoutine reports whether e is among the least valuable entries, such as the event that an idle actor has stopped.

@@ -14,7 +14,7 @@ func SummaryEntry(list journal.TraceID, at time.Time, data []byte) *Entry {
 	// Equal summaries of several registrars get one id, which sorts by the time.
 	id, sum := FirstID(at), sha256.Sum256(data)
 	copy(id[6:], sum[:])
-	return toEarlierSummary(&Entry{Note: summaryNote(id, list, at, data)})
+	return &Entry{Note: summaryNote(id, list, at, data)}
 }
 
 func summaryNote(id identity.UUID, list journal.TraceID, at time.Time, data []byte) *Note {
@@ -23,5 +23,5 @@ func summaryNote(id identity.UUID, list journal.TraceID, at time.Time, data []by
 
 // IsSummary reports whether e is the summary of a cancel. e may be nil.
 func (e *Entry) IsSummary() bool {
-	return e != nil && (e.hasKind(NoteCancelSummary) || isEarlierSummary(e))
+	return e != nil && e.hasKind(NoteCancelSummary)
 }

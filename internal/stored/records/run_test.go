@@ -1,4 +1,4 @@
-package queue
+package records
 
 import (
 	"testing"
@@ -6,6 +6,11 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
+
+func upgraded(r journal.Run) journal.Run {
+	UpgradeRun(&r)
+	return r
+}
 
 func TestIsReplaced_readsTheTextOnlyFromTheQueue(t *testing.T) {
 	t.Parallel()
@@ -18,7 +23,7 @@ func TestIsReplaced_readsTheTextOnlyFromTheQueue(t *testing.T) {
 		{Reason: "nobody was attached for 5s"}:  false,
 	} {
 		run.State, run.Group = journal.RunCanceled, "main"
-		if got := IsReplaced(&run); got != want {
+		if got := upgraded(run).Replaced; got != want {
 			t.Errorf("IsReplaced(%s) = %t, want %t", run.Verdict(), got, want)
 		}
 	}
@@ -31,7 +36,8 @@ func TestHasNeverBegun_readsTheFieldAndOldRecords(t *testing.T) {
 		{Reason: "never begun: its node a has died"}: true,
 		{Reason: "its node a has died"}:              false,
 	} {
-		if got := HasNeverBegun(&run); got != want {
+		run.State = journal.RunLost
+		if got := upgraded(run).NeverBegun; got != want {
 			t.Errorf("HasNeverBegun(%q) = %t, want %t", run.Reason, got, want)
 		}
 	}
@@ -45,7 +51,7 @@ func TestIsLostByTime_readsTheFieldAndOldRecords(t *testing.T) {
 		{State: journal.RunFailed, Reason: "silent; it may have succeeded"}: false,
 		{State: journal.RunLost, Reason: "its node a has died"}:             false,
 	} {
-		if got := IsLostByTime(&run); got != want {
+		if got := upgraded(run).LostByTime; got != want {
 			t.Errorf("IsLostByTime(%s) = %t, want %t", run.Verdict(), got, want)
 		}
 	}
@@ -58,21 +64,9 @@ func TestCanceledAfter_readsTheFieldAndOldRecords(t *testing.T) {
 		{Reason: "it has waited for batch 3f2a91c4, which has ended as error"}: "batch",
 		{Reason: "requested"}: "",
 	} {
-		if got := CanceledAfter(&run); got != want {
+		run.State = journal.RunCanceled
+		if got := upgraded(run).CanceledAfter; got != want {
 			t.Errorf("CanceledAfter(%q) = %q, want %q", run.Reason, got, want)
-		}
-	}
-}
-
-func TestIsRefusedList_readsTheFieldAndOldAnswers(t *testing.T) {
-	t.Parallel()
-	for list, want := range map[*journal.RunList]bool{
-		{IsRefused: true, Doubt: "other words"}:                       true,
-		{Doubt: "the key of a machine does not allow this, but only"}: true,
-		{Doubt: "node a does not answer"}:                             false,
-	} {
-		if got := IsRefusedList(list); got != want {
-			t.Errorf("IsRefusedList(%q) = %t, want %t", list.Doubt, got, want)
 		}
 	}
 }

@@ -16,10 +16,7 @@ var summaryList = journal.TraceID{1, 2, 3, 15: 4}
 
 func summary() *Entry { return SummaryEntry(summaryList, time.Now(), []byte(identity.New().String())) }
 
-// inNewForm returns e as a later release writes it.
-func inNewForm(e *Entry) *Entry { return &Entry{Note: e.AsNote()} }
-
-func TestEarlier_writesTheFormsOfRelease060(t *testing.T) {
+func TestUpgrade_readsTheNotesOfRelease070(t *testing.T) {
 	t.Parallel()
 	record := &journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "alice/ci", State: journal.RunFailed}}
 	id, data := queue.CallID(record.Run.ID), Marshal(record)
@@ -31,8 +28,8 @@ func TestEarlier_writesTheFormsOfRelease060(t *testing.T) {
 		Canceller: identity.ActorID{Name: "history", UUID: node.UUID, Node: node}, Reason: "it was idle",
 	}}
 	for _, c := range []struct {
-		got, stored *Entry
-		meant       Note
+		written, stored *Entry
+		meant           Note
 	}{
 		{
 			CallEntry(record), &Entry{Note: &Note{ID: id, Kind: 4, Owner: "\x01alice/ci", Data: data}},
@@ -43,14 +40,14 @@ func TestEarlier_writesTheFormsOfRelease060(t *testing.T) {
 			Note{ID: event.ID(), Kind: 15, Expiry: 2, List: summaryList, Changed: at, Data: []byte("{}")},
 		},
 	} {
-		if diff := cmp.Diff(Marshal(c.stored), Marshal(c.got)); diff != "" {
-			t.Errorf("a note of the kind %d is written as %+v: %s", c.meant.Kind, c.got, diff)
-		}
-		if diff := cmp.Diff(&c.meant, c.stored.AsNote()); diff != "" {
+		key := c.stored.ID()
+		got := decode(key[:], append(header{}.bytes(), sealWithCRC(c.stored)...))
+		got.Note.Changed, c.meant.Changed = got.Note.Changed.UTC(), c.meant.Changed.UTC()
+		if diff := cmp.Diff(&c.meant, got.Note); diff != "" || !got.IsValid() {
 			t.Errorf("a note of the kind %d is read differently: %s", c.meant.Kind, diff)
 		}
-		if inNewForm(c.stored).owner() != c.stored.owner() {
-			t.Errorf("the two forms of the kind %d count against different owners", c.meant.Kind)
+		if got.Version() != c.stored.Version() || got.owner() != c.written.owner() || !cmp.Equal(got.keywords(), c.written.keywords()) {
+			t.Errorf("the two forms of the kind %d have different versions, owners or keywords", c.meant.Kind)
 		}
 	}
 }
@@ -59,7 +56,7 @@ func TestNote_newKindsAreListedRestoredAndExpired(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := open(t, Config{Age: time.Hour})
 		unknown := &Entry{Note: &Note{ID: identity.New(), Kind: 200, Expiry: 200}}
-		aging := []*Entry{failedCall("bob"), inNewForm(failedCall("bob")), summary(), inNewForm(summary()), unknown}
+		aging := []*Entry{failedCall("bob"), failedCall("bob"), summary(), summary(), unknown}
 		kept := &Entry{Note: &Note{ID: identity.New(), Kind: 200}}
 		mustWrite(t, s, append(aging, kept)...)
 		dir, _ := restoredDir(t, backupOf(t, s))
@@ -70,7 +67,7 @@ func TestNote_newKindsAreListedRestoredAndExpired(t *testing.T) {
 				t.Errorf("the %s store lists %d calls and %d summaries, want 2 of each", name, len(calls), len(summaries))
 			}
 			for _, e := range aging {
-				if diff := cmp.Diff(e.AsNote(), s.Get(e.ID()).AsNote()); diff != "" {
+				if diff := cmp.Diff(e.Note, s.Get(e.ID()).Note); diff != "" {
 					t.Errorf("the %s store has changed a note: %s", name, diff)
 				}
 			}
@@ -88,8 +85,8 @@ func TestNote_newKindsDisplaceNoRun(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := open(t, Config{Size: 2 * small})
 		runs := fill(t, s, 2000, func() *Entry { return ended("alice", 0) })
-		calls := fill(t, s, 200, func() *Entry { return inNewForm(failedCall("alice")) })
-		summaries := fill(t, s, 2000, func() *Entry { return inNewForm(summary()) })
+		calls := fill(t, s, 200, func() *Entry { return failedCall("alice") })
+		summaries := fill(t, s, 2000, func() *Entry { return summary() })
 		if left := countKept(s, runs); left != len(runs) || countKept(s, summaries) == len(summaries) {
 			t.Errorf("%d of %d runs are left, and %d summaries", left, len(runs), countKept(s, summaries))
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 // markAsEarlier changes w as releases 0.5.0 and 0.6.0 have stored it. The first also drops the extras of the second.
@@ -49,6 +50,8 @@ func TestPlan_Q20IsCarriedOutUnlessItWasDropped(t *testing.T) {
 		markAsEarlier(w.entries[kept].Waiting, false)
 		markAsEarlier(w.entries[dropped].Waiting, false)
 		w.entries[dropped].Waiting.Plan = nil
+		records.UpgradeWaiting(w.entries[kept].Waiting) // As a store does.
+		records.UpgradeWaiting(w.entries[dropped].Waiting)
 		w.newTerm()
 		w.takes(a, kept)
 		w.is(journal.RunFailed, dropped)
@@ -62,6 +65,7 @@ func TestExtras_Q20OutlastAnOlderRegistrar(t *testing.T) {
 			stored := w.entries[w.add(withPlan(queue.Plan{Extras: someExtras}))]
 			_, want := WhyWaits(stored, time.Now())
 			markAsEarlier(stored.Waiting, dropsExtras)
+			records.UpgradeWaiting(stored.Waiting)
 			if _, got := WhyWaits(stored, time.Now()); *got != *want {
 				w.Errorf("the dispatcher is asked about %+v, want %+v", got, want)
 			}

@@ -1,0 +1,24 @@
+package store
+
+import (
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/stored/records"
+)
+
+// Upgrade brings e into today's form. Each reader calls it for a valid entry that it has just decoded.
+func (e *Entry) Upgrade() {
+	switch {
+	case e.Record != nil:
+		records.UpgradeRun(&e.Record.Run)
+		records.UpgradeWaiting(e.Waiting)
+	case e.Note != nil && e.Note.Expiry == ExpiresOnRelease:
+		if owner, isCall := records.CallOwner(e.Note.Owner); isCall {
+			e.Note = callNote(e.Note.ID, owner, e.Note.Data)
+		}
+	case e.Event != nil:
+		if list, data, isSummary := records.Summary(e.Event); isSummary {
+			e.Note = summaryNote(e.ID(), list, e.Event.Time, data)
+			e.Event, e.Node = nil, identity.NodeID{}
+		}
+	}
+}
