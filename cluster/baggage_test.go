@@ -49,16 +49,6 @@ func TestBaggage_travelsOverHops(t *testing.T) {
 	})
 }
 
-func TestBaggage_isNotSentToOlderNodes(t *testing.T) {
-	t.Parallel()
-	inBubble(t, func(w *world) {
-		w.spawn(w.with(cluster.Config{Name: "old"}.Speaking(2, 2)), "actor", serveBagged())
-		if got, err := bagged.Call(telemetry.ExtractBaggage(w.ctx(), "user=ann"), w.find(w.node("new"), "actor"), nil); got != "" || err != nil {
-			w.Errorf("the old node got %q, %v, want a call without baggage", got, err)
-		}
-	})
-}
-
 // An argument may fit into a frame by itself, but not with the names and the baggage of its call.
 func TestSmallFrames_argumentsOfEverySize(t *testing.T) {
 	t.Parallel()

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	encoded "github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -115,29 +117,22 @@ func TestLarge_H22_overTheLimit(t *testing.T) {
 	})
 }
 
-// Nodes of the release before take what fits into a frame, and the error says why more does not.
-func TestLarge_olderNodes(t *testing.T) {
-	turn := cluster.Func[int, []byte]("turn")
+// Bytes that stand for base64 text travel as they are, and still read as that text.
+func TestLarge_bytesThatStandForTextTravelRaw(t *testing.T) {
+	t.Parallel()
+	const size = 3000
+	get := cluster.Func[int, encoded.Data]("get").Serve(func(context.Context, int) (encoded.Data, error) {
+		return encoded.Data{Bytes: make([]byte, size), AsBase64: true}, nil
+	})
 	eachFabric(t, func(w *world) {
-		for names, n := range map[string][2]*cluster.Node{
-			"new to old": {w.with(cluster.Config{Name: "a"}.Speaking(2, 3)), w.with(cluster.Config{Name: "b"}.Speaking(2, 2))},
-			"old to new": {w.with(cluster.Config{Name: "c"}.Speaking(2, 2)), w.with(cluster.Config{Name: "d"}.Speaking(2, 3))},
-		} {
-			name := n[1].ID().Name
-			w.spawn(n[1], name, serveDouble(), echo.Serve(func(_ context.Context, b []byte) ([]byte, error) { return b, nil }),
-				turn.Serve(func(_ context.Context, size int) ([]byte, error) { return make([]byte, size), nil }))
-			p := w.find(n[0], name)
-			_, err := echo.Call(w.ctx(), p, make([]byte, 2<<20))
-			_, result := turn.Call(w.ctx(), p, 2<<20)
-			for _, err := range []error{err, result} {
-				if large, ok := errors.AsType[*cluster.TooLarge](err); !ok || large.Limit > 1<<20 || !strings.Contains(err.Error(), "older release") {
-					t.Errorf("%s: %v", names, err)
-				}
-			}
-			if got, err := echo.Call(w.ctx(), p, make([]byte, 1<<20-4096)); err != nil || len(got) != 1<<20-4096 {
-				t.Errorf("%s: %d bytes in one frame, %v", names, len(got), err)
-			}
-			stillServes(w, p)
+		w.spawn(w.node("pool"), "actor", get)
+		p := w.find(w.node("caller"), "actor")
+		if text, err := cluster.Func[int, string]("get").Call(w.ctx(), p, 0); err != nil || text != strings.Repeat("A", size/3*4) {
+			w.Errorf("the caller reads %.20q, %v", text, err)
+		}
+		sent, err := cluster.Func[int, encoded.Undecoded]("get").Call(w.ctx(), p, 0)
+		if n := reflect.ValueOf(sent).FieldByName("payload").Len(); err != nil || n >= size/3*4 {
+			w.Errorf("the caller gets %d bytes, %v", n, err)
 		}
 	})
 }
@@ -503,8 +498,8 @@ func TestLarge_noCreditHalfWay(t *testing.T) {
 	})
 }
 
-// H-18: a node that is moving to another broker, and was not heard before, is not taken for an older
-// one. One that is gone cannot be reached.
+// H-18: a node that is moving to another broker, and was not heard before, gets a large argument. One that is
+// gone cannot be reached, and the error proves that nothing has run.
 func TestLarge_H18_firstCallDuringAMove(t *testing.T) {
 	t.Parallel()
 	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
@@ -527,7 +522,8 @@ func TestLarge_H18_firstCallDuringAMove(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Kill(b)
-		if _, err := echo.Call(t.Context(), q, make([]byte, 2<<20)); !errors.Is(err, cluster.ErrUnreachable) {
+		_, err = echo.Call(t.Context(), q, make([]byte, 2<<20))
+		if !q.Refused(err, cluster.ErrUnreachable) || errors.As(err, new(*cluster.LinkLost)) {
 			t.Errorf("of a node that is gone: %v", err)
 		}
 	})

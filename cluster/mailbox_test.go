@@ -235,16 +235,6 @@ func TestMailbox_namesACycleAtOnce(t *testing.T) {
 	})
 }
 
-func TestMailbox_cycleThroughAnOldNodeTimesOut(t *testing.T) {
-	t.Parallel()
-	inBubble(t, func(w *world) {
-		x := w.spawn(w.with(cluster.Config{Name: "a"}.Speaking(2, 3)), "x", newDesk().endpoints()...)
-		old := w.spawn(w.with(cluster.Config{Name: "old"}.Speaking(2, 2)), "relay", turnPass.Serve(passOn))
-		_, err := turnPass.Call(w.ctx(), x, []*cluster.Portal{old, x})
-		w.wantText(err, `no turn within 10s: "pass" of x@a has the turn`)
-	})
-}
-
 func TestMailbox_crossingTransfersKeepTheSum(t *testing.T) {
 	t.Parallel()
 	clusterTest(t, func(w *world, c *testCluster) {

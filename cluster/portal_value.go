@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -152,21 +151,11 @@ func bind(v any, from driver.Peer) {
 // A callee is a Portal that implements [driver.Peer] for its actor.
 type callee Portal
 
-// SupportsV3 implements [driver.Peer]. It reports false for a node that does not answer, because every node
-// can read the older encoding.
-func (c *callee) SupportsV3(ctx context.Context) bool {
-	isV3, _ := c.node.engine.Links.SupportsV3(ctx, c.id.Node)
-	return isV3
-}
-
 // Owner implements [driver.Peer].
 func (c *callee) Owner() any { return c.node }
 
 // sameProgram is a peer that is a process of this program.
 type sameProgram struct{}
-
-// SupportsV3 implements [driver.Peer].
-func (sameProgram) SupportsV3(context.Context) bool { return true }
 
 // Owner implements [driver.Peer].
 func (sameProgram) Owner() any { return nil }

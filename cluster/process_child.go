@@ -44,7 +44,7 @@ func RunChild(cfg Config) {
 // childMain is the main function of the process of an actor. It returns its exit status.
 func childMain(cfg Config) int {
 	task, answer, err := process.Task()
-	b, bad := decode[assignment](context.Background(), task, "assignment", "process", sameProgram{})
+	b, bad := decode[assignment](task, "assignment", "process", sameProgram{})
 	if err != nil || bad != nil {
 		return statusMisuse // It was not started by a nursery.
 	}
@@ -150,7 +150,7 @@ func (b assignment) report(send func([]byte) error, p *childProcess, wrong error
 	} else {
 		c.Host = p.host.ID
 	}
-	text, err := encode(context.Background(), readsGo, c, "readiness", b.Kind, sameProgram{})
+	text, err := encode(readsGo, c, "readiness", b.Kind)
 	if err != nil {
 		return err
 	}

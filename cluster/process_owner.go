@@ -179,7 +179,7 @@ func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place P
 	if err != nil {
 		return p, err
 	}
-	task, err := encode(ctx, readsGo, n.assignment(name, kind), "assignment", kind.Name, sameProgram{})
+	task, err := encode(readsGo, n.assignment(name, kind), "assignment", kind.Name)
 	if err != nil {
 		return p, err
 	}
@@ -194,7 +194,7 @@ func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place P
 	if p.Reexec, answer, err = g.StartReexec(ctx, c, task); err != nil {
 		return p, err
 	}
-	first, err := decode[readiness](ctx, answer, "readiness", kind.Name, sameProgram{})
+	first, err := decode[readiness](answer, "readiness", kind.Name, sameProgram{})
 	if err == nil && first.Wrong == nil {
 		p.host = first.Host
 		return p, nil

@@ -132,7 +132,7 @@ func (r *runRequest) withArg(pointer any) *runRequest {
 	arg := reflect.ValueOf(pointer).Elem().Interface()
 	payload, err := value.EncodeJSON(arg)
 	if err == nil {
-		r.Arg, err = value.DecodeJSON(payload, nil)
+		r.Arg, err = value.DecodeJSON(payload)
 	}
 	if err != nil && r.err == nil {
 		r.err = badMessage(pointer, argument, r.Endpoint, err)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/sending"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 )
@@ -28,36 +27,35 @@ import (
 // The message outlasts ctx, and the endpoint that has sent it. A cancel or a failure of the sending actor or singleton
 // cancels it, but not if that is only drained, moved or idle, or ends after its turn.
 func (f Func[Arg, Ret]) Send(ctx context.Context, p *Portal, arg Arg) (err error) {
-	peer, err := p.receiver(string(f), namesProgram[Arg](string(f)))
-	if err != nil {
+	if err := p.checkSend(string(f), namesProgram[Arg](string(f))); err != nil {
 		return err
 	}
 	m := sending.Message{Endpoint: string(f)}
-	if m.Arg, err = encode(ctx, readsGo, arg, argument, string(f), peer); err != nil {
+	if m.Arg, err = encode(readsGo, arg, argument, string(f)); err != nil {
 		return err
 	}
 	if value.HasJSONForm(m.Arg) { // The endpoint may ask for it when arg has changed.
 		m.JSON = new(sending.JSONForm)
-		m.JSON.Arg, m.JSON.Err = encode(ctx, readsJSON, arg, argument, string(f), peer)
+		m.JSON.Arg, m.JSON.Err = encode(readsJSON, arg, argument, string(f))
 	}
 	return p.send(ctx, &m)
 }
 
-// receiver returns the peer for which a message to endpoint is encoded, or why p cannot send one.
-func (p *Portal) receiver(endpoint string, isProgram bool) (driver.Peer, error) {
+// checkSend returns why p cannot send a message to endpoint, or nil.
+func (p *Portal) checkSend(endpoint string, isProgram bool) error {
 	if p.isOfClient() || isProgram {
-		return nil, fmt.Errorf("%w: Send works neither in a client nor for a program: use Call or Queue", ErrMisuse)
+		return fmt.Errorf("%w: Send works neither in a client nor for a program: use Call or Queue", ErrMisuse)
 	}
 	if err := p.check(); err != nil {
-		return nil, err
+		return err
 	}
 	if len(endpoint) > identity.MaxName {
-		return nil, fmt.Errorf("%w: %w", ErrNoEndpoint, identity.CheckName(endpoint))
+		return fmt.Errorf("%w: %w", ErrNoEndpoint, identity.CheckName(endpoint))
 	}
-	if p.route != nil { // The actor is not known yet.
-		return sameProgram{}, p.route.Err
+	if p.route != nil {
+		return p.route.Err
 	}
-	return (*callee)(p), nil
+	return nil
 }
 
 // send is the part of [Func.Send] that needs no types.

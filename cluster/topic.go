@@ -25,7 +25,7 @@ type Topic[T any] string
 // for the subscribers' nodes, and waits up to 2 seconds for those that do not answer. The same holds after ten minutes
 // without values, if nobody subscribes. So a hook of [OnEnd] that publishes needs [Node.Drain] before Close.
 func (t Topic[T]) Publish(ctx context.Context, n *Node, key string, v T) error {
-	payload, err := encode(ctx, readsGo, v, "message", string(t), topicPeer{n})
+	payload, err := encode(readsGo, v, "message", string(t))
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (t Topic[T]) Subscribe(ctx context.Context, n *Node, key string) iter.Seq2[
 				if lagged != nil {
 					return yield(zero, lagged)
 				}
-				return yield(decode[T](ctx, payload, "message", string(t), topicPeer{n}))
+				return yield(decode[T](payload, "message", string(t), topicPeer{n}))
 			})
 		}
 		if end != nil {
@@ -108,11 +108,8 @@ func topicError(ctx context.Context, n *Node, action, name string, err error) er
 	return fmt.Errorf("%s topic %.200q: %w", action, name, err)
 }
 
-// A topicPeer stands for the other nodes of a topic. All of them read the newest encoding.
+// A topicPeer stands for the other nodes of a topic.
 type topicPeer struct{ node *Node }
-
-// SupportsV3 implements [driver.Peer].
-func (topicPeer) SupportsV3(context.Context) bool { return true }
 
 // Owner implements [driver.Peer].
 func (p topicPeer) Owner() any { return p.node }

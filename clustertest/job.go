@@ -78,11 +78,7 @@ type Request struct {
 // Decode reads the argument into what pointer points to, as the handler of an actor would get it. An unknown field is
 // an error, unless it is zero.
 func (r Request) Decode(pointer any) error {
-	payload, err := value.JSON(r.Arg).Encode(false)
-	if err == nil {
-		err = value.Decode(payload, pointer, true, nil)
-	}
-	if err != nil {
+	if err := value.Decode(value.JSON(r.Arg).Encode(), pointer, true); err != nil {
 		return fmt.Errorf("decode the argument for %s/%s: %w", r.Actor, r.Endpoint, err)
 	}
 	return nil

@@ -40,6 +40,6 @@ func (j *Job) readAfter(_ context.Context, part string, from int) ([]byte, error
 	if err != nil {
 		return nil, fmt.Errorf("encode Results[%d] of the test's job: %w", from, err)
 	}
-	result, err := value.DecodeJSON(payload, nil)
+	result, err := value.DecodeJSON(payload)
 	return fmt.Appendf(nil, `{"result":%s}`+"\n", result), err
 }

@@ -53,8 +53,7 @@
 //  1. Add it to the end of the list in message.go, to state.go and machine.go, and its fields to wire.go.
 //  2. Run "go test ./context -rewrite", which updates the documents and names what is missing.
 //  3. Send and receive it in internal/actor/driver/messages.go.
-//  4. Raise currentVersions in transport/port_version.go. Send the message only from the next release on, because
-//     older nodes cannot read it.
+//  4. Raise the number of the protocol in internal/base/release, because a node fails on a kind that it does not know.
 //
 // [STATES.md] draws the tables. The tests of a rule name the scenarios that it serves.
 //

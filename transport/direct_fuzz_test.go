@@ -72,7 +72,7 @@ func FuzzDirectConn_framing(f *testing.F) {
 		f.Add(slices.Concat(directMessage(byte(Control), batch), directMessage(byte(Data), appendFrame(batch, nil, []byte("frame"))), directMessage(kindBye, nil)), false)
 	}
 	for _, text := range []string{`{"closed":7}`, `{"offer":{"ticket":"AAAA","at":{"addr":"","place":""}}}`, "\x01\x02"} {
-		f.Add(directMessage(byte(Control), slices.Concat([]byte{refusal}, fuzzPeer[:], []byte(text))), true)
+		f.Add(directMessage(byte(Control), slices.Concat([]byte{signalTag}, fuzzPeer[:], []byte(text))), true)
 	}
 	f.Add([]byte("\x01\x04\x00\x00\x00short"), false)
 	f.Fuzz(func(t *testing.T, stream []byte, byByte bool) {

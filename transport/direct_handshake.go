@@ -21,27 +21,27 @@ import (
 
 // A signalMsg sets up or ends a direct connection, or describes the sender's bus. On the bus it takes the control
 // subject, where a broker checks its sender.
-// Like a refusal, it begins with a zero byte and the sender's uuid; JSON follows.
+// It begins with signalTag and the sender's uuid; JSON follows.
 // An empty signalMsg only tests whether the peer has a subscription.
 type signalMsg struct {
 	Proposal *proposal `json:"offer,omitempty"`
 	Closed   uint64    `json:"closed"`          // the id of a connection that the sender no longer uses
 	Reset    bool      `json:"reset,omitempty"` // see [ResetDirect]
-	// MayReconnect says that the sender may lose its connection and live. Nodes up to release 0.5 ignore it.
+	// MayReconnect says that the sender may lose its connection and live.
 	MayReconnect *bool `json:"reconnects,omitempty"`
 }
 
 // encode returns n as a message of sender.
 func (n signalMsg) encode(sender identity.UUID) []byte {
 	text, _ := json.Marshal(n) // It cannot fail for these types.
-	return slices.Concat([]byte{refusal}, sender[:], text)
+	return slices.Concat([]byte{signalTag}, sender[:], text)
 }
 
 // A proposal asks a peer to connect.
 type proposal struct {
 	Ticket []byte   `json:"ticket"` // a secret that is valid for one connection
 	At     location `json:"at"`
-	// HasTunnel says that the node also accepts tunnels. Nodes of release 0.4 ignore it.
+	// HasTunnel says that the node also accepts tunnels.
 	HasTunnel bool `json:"tunnel,omitempty"`
 }
 

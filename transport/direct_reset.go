@@ -9,10 +9,10 @@ import (
 
 // ResetDirect asks a node to close all its direct connections. Its links go on over the bus, and get new connections from
 // there after some seconds. So a peer that the brokers no longer admit loses its last way to that node. Brokers with keys let only registrars
-// ask this. The request may be lost, and nodes of release 0.4 ignore it.
+// ask this. The request may be lost.
 func ResetDirect(bus Bus, realm string, node identity.UUID) error {
 	var nobody identity.UUID
-	return bus.Publish(classSubject(realm, node, Control, nobody.String()), "", slices.Concat([]byte{refusal}, nobody[:], []byte(`{"reset":true}`)))
+	return bus.Publish(classSubject(realm, node, Control, nobody.String()), "", slices.Concat([]byte{signalTag}, nobody[:], []byte(`{"reset":true}`)))
 }
 
 // reset closes all connections, takes back all proposals, and accepts no new connection for some seconds. The port's mu

@@ -6,9 +6,6 @@ import (
 )
 
 const (
-	// directVersion is the first protocol version whose nodes understand a signalMsg.
-	directVersion = 3
-
 	// proposeAfter is the number of messages to a peer after which a direct connection is worth its handshake.
 	proposeAfter = 8
 
@@ -75,7 +72,7 @@ func (t *table) shouldPropose(now time.Time, p *peer) bool {
 	if !talksRegularly || now.Before(s.proposeAt) || now.Before(t.directFrom) {
 		return false
 	}
-	if !t.proposesFirst(p) || !t.understandsProposals(p) || len(t.directPeers) >= maxDirectConns {
+	if !t.proposesFirst(p) || !p.isHeard || len(t.directPeers) >= maxDirectConns {
 		return false
 	}
 	s.delay = min(max(minProposalDelay, 2*s.delay), maxProposalDelay)
@@ -83,11 +80,6 @@ func (t *table) shouldPropose(now time.Time, p *peer) bool {
 	s.beats = 0
 	s.proposeAt = now.Add(s.delay)
 	return true
-}
-
-// understandsProposals reports whether p is known to speak a version that has direct connections.
-func (t *table) understandsProposals(p *peer) bool {
-	return p.isVersionKnown && t.version(p) >= directVersion && p.versionErr == nil
 }
 
 // attach makes c the direct connection to p. It returns false if the port has too many connections, has

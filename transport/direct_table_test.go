@@ -12,9 +12,8 @@ func TestTable_shouldPropose(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	for sent, want := range map[string]bool{"mmmmmmm": false, "mmbmm": false, "mmmmmmmm": true, "mbb": true} { // b is a heartbeat.
 		table := newTable("default", identity.UUID{1}, 10*time.Second)
-		table.versions = currentVersions
 		p := table.peerForReceive(now, identity.UUID{2})
-		table.recordVersion(p, directVersion)
+		p.isHeard = true
 		proposes := false
 		for _, kind := range sent {
 			if kind == 'b' {
@@ -42,7 +41,7 @@ func TestTable_recordMiss(t *testing.T) {
 		"an earlier direct connection's end": {func(_ *table, p *peer) { p.direct.closedID = connID - 1 }, 1},
 		"it reports the end":                 {func(_ *table, p *peer) { p.direct.closedID = connID }, 0},
 		"its port is open":                   {func(_ *table, p *peer) { p.direct.setRefusing(connID, false) }, 0},
-		"a batch of it":                      {func(t *table, p *peer) { t.receive(now, p, Control, &header{version: directVersion}, 0) }, 0},
+		"a batch of it":                      {func(t *table, p *peer) { t.receive(now, p, Control, &header{}, 0) }, 0},
 		"our bus is just back":               {func(t *table, _ *peer) { t.restore(now) }, 0},
 	} {
 		table := newTable("default", identity.UUID{1}, 10*time.Second)

@@ -112,7 +112,6 @@
 //	port_incoming.go     ordering and acknowledging received batches
 //	port_recovery.go     timeouts, resending and giving up
 //	port_failover.go     which connection carries a link; port_backup.go opens the backup connections
-//	port_version.go      protocol versions, and how two nodes agree on one
 //	direct*.go           direct connections; direct_table.go decides when to use one, without I/O
 //
 // Frames are opaque to this package. To add a kind of message between nodes, start at context/message.go.

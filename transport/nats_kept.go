@@ -51,12 +51,7 @@ func (n *NATS) serveKept(m *nats.Msg) {
 	if !strings.HasPrefix(reply, InboxPrefix) {
 		return
 	}
-	piece := n.kept.piece(m.Subject, m.Data)
-	if len(piece) > n.MaxPayload() { // Release 0.6 asks for as much as its own server allows.
-		n.warnOfSize(reply, len(piece))
-		piece = nil
-	}
-	_ = n.put(reply, "", piece) // The requester has a timeout.
+	_ = n.put(reply, "", n.kept.piece(m.Subject, m.Data)) // The requester has a timeout.
 }
 
 // add keeps a copy of data under inbox, until nobody has asked for it for keepPieces. It reports false if there is no room.

@@ -114,59 +114,6 @@ func TestRequest_failsWithTheSizeOfWhatIsTooLarge(t *testing.T) {
 	})
 }
 
-func TestRequest_thatRelease06WouldDropFailsAtOnce(t *testing.T) {
-	t.Parallel()
-	url := external.Start(t, narrow, nil).ClientURL()
-	old, err := nats.Connect(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer old.Close()
-	old.Subscribe("old", func(m *nats.Msg) {
-		const sizeAt = 17 // Of a piece. That release confirms only those of a message that fits into max_payload.
-		if bytes.Compare(m.Data[sizeAt:sizeAt+4], []byte{0, 1, 0, 0}) <= 0 {
-			old.PublishRequest(m.Reply, "_INBOX.pieces", nil)
-		}
-	})
-	old.Flush()
-	_, err = dialUntilEnd(t, url, 0).Request(testkit.Soon(t), "old", make([]byte, 100_000))
-	if !oversize.IsUnsent(err) || !strings.Contains(err.Error(), "max_payload") {
-		t.Errorf("Request() = %v", err)
-	}
-}
-
-func TestRequest_heedsRelease06BesideAFasterSubscriber(t *testing.T) {
-	t.Parallel()
-	url := external.Start(t, narrow, nil).ClientURL()
-	follower := dialUntilEnd(t, url, 0) // It confirms the pieces, and leaves the answer to the leader.
-	if _, err := follower.Subscribe("queue", "", func(_, _ string, _ []byte) {}); err != nil {
-		t.Fatal(err)
-	}
-	bustest.Flush(t, follower)
-	old, err := nats.Connect(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer old.Close()
-	var probe string
-	old.Subscribe("queue", func(m *nats.Msg) {
-		const toAt, sizeAt = 13, 17 // Of a piece.
-		if strings.Contains(m.Reply, "~old") {
-			probe = m.Reply
-		} else if bytes.Equal(m.Data[toAt:toAt+4], m.Data[sizeAt:sizeAt+4]) { // It objects only after the last piece.
-			old.PublishRequest(probe, "_INBOX.pieces", nil)
-		}
-	})
-	old.Flush()
-	client := dialUntilEnd(t, url, 0)
-	testkit.Eventually(t, "a repeat fails for its size", func() bool {
-		ctx, stop := context.WithTimeout(t.Context(), time.Second/2)
-		defer stop()
-		_, err := client.Request(ctx, "queue", make([]byte, 100_000))
-		return oversize.IsUnsent(err)
-	})
-}
-
 func TestRequest_fetchesAnswersOnlyFromInboxes(t *testing.T) {
 	t.Parallel()
 	bus := dialUntilEnd(t, external.Start(t, narrow, nil).ClientURL(), 0)

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -10,11 +9,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
@@ -24,19 +23,12 @@ import (
 // nats_oversize.go adds the rules for messages that exceed max_payload.
 //
 //  1. The reply subject of such a request ends with wholeMark and the size of the largest answer that may come whole.
-//  2. The answer to it has a reply subject. That is takesPieces, or an inbox from which to fetch a larger answer.
-//  3. After such an answer, large requests on the same subject are sent in pieces, whose reply subjects also have
-//     pieceMark. Every subscriber joins them, and confirms all but the last. So the subject must have no queue group.
-//
-// Release 0.4 sees only a longer reply subject, and sends whole answers without one. It may share a subject with newer
-// subscribers. So a bus sends no pieces while it gets such answers, even if they are never the first.
+//  2. A larger answer is replaced by an announcement, whose reply subject is an inbox from which to fetch the pieces.
+//  3. A large request is sent in pieces, whose reply subjects also have pieceMark. Every subscriber joins them, and
+//     confirms all but the last. So the subject must have no queue group.
 const (
-	wholeMark   = oversize.WholeMark
-	pieceMark   = "~piece"
-	takesPieces = InboxPrefix + "pieces"
-
-	// oldLasts is how long after its last answer a subscriber of an earlier release is thought to be there.
-	oldLasts = time.Minute
+	wholeMark = oversize.WholeMark
+	pieceMark = "~piece"
 
 	// maxPaths is how many subjects a bus remembers. Beyond that, it starts anew.
 	maxPaths = 4096
@@ -58,7 +50,7 @@ type span struct {
 
 const (
 	spanSize = 21
-	spanTag  = 0xff // No CBOR or JSON begins with it, so a subscriber of release 0.4 drops a piece.
+	spanTag  = 0xff // No CBOR or JSON begins with it.
 )
 
 func (s span) encode(data []byte) []byte {
@@ -81,13 +73,8 @@ func parseSpan(b []byte, limit int) (s span, data []byte, ok bool) {
 	return s, b[spanSize:], isWithinMessage && s.size <= limit
 }
 
-// A requestPath is what a bus knows about those who answer on one subject.
-type requestPath struct {
-	out, in  lag.Window
-	markedAt time.Time // Of their last answer by rule 2. The lock of the bus guards it.
-
-	objectedAt atomic.Pointer[time.Time] // When one of release 0.6 last refused a request above max_payload.
-}
+// A requestPath is what a bus knows about the link to those who answer on one subject.
+type requestPath struct{ out, in lag.Window }
 
 func (n *NATS) pathTo(subject string) *requestPath {
 	n.mu.Lock()
@@ -101,57 +88,35 @@ func (n *NATS) pathTo(subject string) *requestPath {
 	return n.paths[subject]
 }
 
-// maySplit reports whether all who answer on p take pieces.
-func (n *NATS) maySplit(p *requestPath) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return p.markedAt.Sub(n.oldAt) > oldLasts
-}
-
-// noteOld records the time if m is an answer of release 0.4, which takes no pieces; see maySplit.
-func (n *NATS) noteOld(m *nats.Msg) {
-	if m.Reply != "" || !strings.Contains(m.Subject, wholeMark) || isNoResponders(m) {
-		return
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.oldAt = time.Now()
-}
-
 // requestInPieces sends a request that exceeds max_payload or whose ctx package lag watches, and returns the answer. It
 // follows the rules above, and prolongs the timeouts of ctx while the link is slow.
 func (n *NATS) requestInPieces(ctx context.Context, subject string, data []byte) (_ []byte, err error) {
 	p := n.pathTo(subject)
 	lag.Allow(ctx, func() time.Duration { return max(n.socket.Load().slack(), p.out.Slack(), p.in.Slack()) })
 	mark := wholeMark + strconv.Itoa(p.in.Whole())
-	switch {
-	case len(data) > n.MaxPayload():
-		mark = pieceMark + mark
-		var stop func()
-		if data, stop, err = n.sendOversized(ctx, p, subject, mark, data); err == nil {
-			defer stop()
-		}
-	case len(data) > p.out.Whole() && n.maySplit(p):
-		mark = pieceMark + mark
-		data, err = n.sendPieces(ctx, p, subject, mark, data)
+	if limit := max(oversize.MaxRequest, n.MaxPayload()); len(data) > limit {
+		return nil, fmt.Errorf("%w: send less at once", &fault.TooLarge{Size: len(data), Limit: limit})
 	}
-	if err != nil {
-		return nil, err
+	if len(data) > min(p.out.Whole(), n.MaxPayload()) {
+		mark = pieceMark + mark
+		if data, err = n.sendPieces(ctx, p, subject, mark, data); err != nil {
+			return nil, err
+		}
 	}
 	a, err := n.roundTrip(ctx, subject, mark, data)
 	if err != nil {
 		return nil, err
 	}
-	if !strings.HasPrefix(a.Reply, InboxPrefix) {
-		return a.Data, nil
+	return n.answerIn(ctx, subject, a)
+}
+
+// answerIn returns the answer on subject that m has, or that m announces.
+func (n *NATS) answerIn(ctx context.Context, subject string, m *nats.Msg) ([]byte, error) {
+	// The responder chooses that subject, and must not make this bus publish outside of inboxes.
+	if strings.HasSuffix(m.Reply, keptMark) && strings.HasPrefix(m.Reply, InboxPrefix) {
+		return n.fetchPieces(ctx, n.pathTo(subject), m)
 	}
-	n.mu.Lock()
-	p.markedAt = time.Now()
-	n.mu.Unlock()
-	if a.Reply == takesPieces {
-		return a.Data, nil
-	}
-	return n.fetchPieces(ctx, p, a)
+	return m.Data, nil
 }
 
 // sendPieces sends all of data but the last piece, which it returns for the caller to send. That has only one byte, so
@@ -166,14 +131,14 @@ func (n *NATS) sendPieces(ctx context.Context, p *requestPath, subject, mark str
 }
 
 // fetchPieces returns the answer that announcement stands for. Its span ends at the size of the largest piece, because the
-// sender may be at a server with a lower max_payload. That of release 0.6 ends at zero.
+// sender may be at a server with a lower max_payload.
 func (n *NATS) fetchPieces(ctx context.Context, p *requestPath, announcement *nats.Msg) (data []byte, err error) {
 	whole, _, ok := parseSpan(announcement.Data, maxKept)
-	if !ok {
+	if !ok || whole.to == 0 {
 		return nil, errBrokenOff
 	}
 	lag.Moved(ctx, 0)
-	err = p.in.Carry(ctx, whole.size, min(n.MaxPayload(), cmp.Or(whole.to, maxKept)), func(from, to int) error {
+	err = p.in.Carry(ctx, whole.size, min(n.MaxPayload(), whole.to), func(from, to int) error {
 		piece, err := n.roundTrip(ctx, announcement.Reply, "", span{0, from, to, whole.size}.encode(nil))
 		switch {
 		case errors.Is(err, nats.ErrNoResponders), err == nil && len(piece.Data) != to-from:
@@ -196,14 +161,13 @@ func (n *NATS) markAnswer(subject string, data []byte) (reply string, _ []byte, 
 	limit := n.MaxPayload()
 	whole := limit
 	if _, size, isMarked := strings.Cut(subject, wholeMark); isMarked {
-		reply = takesPieces
 		asked, _ := strconv.Atoi(size) // Zero is safe.
 		if n.queue == nil {            // Pieces would wait in the queue.
 			whole = min(max(asked, lag.Small), limit)
 		}
 	}
 	if len(data) <= whole || !oversize.IsTaken(subject) {
-		return reply, data, nil
+		return "", data, nil
 	}
 	if inbox, ok := n.keepAnswer(data); ok {
 		return inbox, span{to: min(limit, len(data)), size: len(data)}.encode(nil), nil
@@ -211,7 +175,7 @@ func (n *NATS) markAnswer(subject string, data []byte) (reply string, _ []byte, 
 	if len(data) > limit {
 		return notKept, []byte(strconv.Itoa(len(data))), whyNotKept(len(data))
 	}
-	return reply, data, nil
+	return "", data, nil
 }
 
 // joinPieces returns a handler that applies rule 3, and passes whole messages to handle.
@@ -220,9 +184,6 @@ func (n *NATS) joinPieces(handle func(subject, reply string, data []byte)) func(
 	return func(subject, reply string, data []byte) {
 		if !strings.Contains(reply, pieceMark+wholeMark) {
 			handle(subject, reply, data)
-			return
-		}
-		if strings.Contains(reply, objectionMark) {
 			return
 		}
 		switch whole, ok := j.add(time.Now(), subject, data, max(oversize.MaxRequest, n.MaxPayload())); {

@@ -66,38 +66,6 @@ func TestRequest_answerThatBreaksOffIsNotUnreachable(t *testing.T) {
 	}
 }
 
-func TestRequest_staysWholeForAnOldSubscriberThatAnswersSecond(t *testing.T) {
-	t.Parallel()
-	url := bustest.StartBroker(t, broker.Config{}).URL()
-	client, server := bustest.Dial(t, url), bustest.Dial(t, url)
-	defer client.Close()
-	defer server.Close()
-	bustest.Echo(t, server, "s")
-	bustest.Flush(t, server)
-	old, err := nats.Connect(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer old.Close()
-	requests, _ := old.SubscribeSync("s")
-	old.Flush()
-	ctx := lag.Watch(t.Context(), func(time.Duration) {})
-	for _, size := range []int{1, 1, 100_000} { // The second answer follows the first one of old.
-		if _, err := client.Request(ctx, "s", make([]byte, size)); err != nil {
-			t.Fatal(err)
-		}
-		m, err := requests.NextMsg(time.Minute)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(m.Data) != size {
-			t.Fatalf("the old subscriber gets %d bytes, want %d", len(m.Data), size)
-		}
-		m.Respond(nil)
-		old.Flush()
-	}
-}
-
 // A broker may allow only 30 subscriptions.
 func TestRequest_keptAnswersNeedNoSubscriptions(t *testing.T) {
 	t.Parallel()

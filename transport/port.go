@@ -57,8 +57,7 @@ type Receiver interface {
 	Unreachable(node identity.UUID)
 	// Lost reports that frames between this node and another are missing for good, and why. The node has
 	// acknowledged nothing for [PortConfig.Grace], or it has dropped or forgotten what it had sent to this
-	// one. If the two have no protocol version in common, the error is a [*fault.Incompatible]. Whatever
-	// Receive gets from the node after this call was sent after the loss.
+	// one. Whatever Receive gets from the node after this call was sent after the loss.
 	//
 	// The port tells the other node by itself, so Lost must not call Forget: two nodes that answered each
 	// other's losses in that way would never stop.
@@ -72,9 +71,6 @@ type PortConfig struct {
 	// Grace is how long a node may leave everything unacknowledged before the link to it is lost. A
 	// slow node that acknowledges something is not lost. If zero, it is 10 seconds.
 	Grace time.Duration
-	// Versions are the versions of the wire protocol that the node speaks. If zero, they are those of this
-	// release. Tests set others.
-	Versions Versions
 }
 
 // A Port is one node's end of its links with all other nodes. Between two ports, frames arrive once
@@ -84,7 +80,6 @@ type Port struct {
 	bus         Bus
 	self        identity.UUID
 	receiver    Receiver
-	versions    Versions
 	unsubscribe []func()
 	readers     gate // shut by Close, so that the receiver is not called afterwards
 
@@ -136,8 +131,7 @@ type Stats struct {
 	// AcksSent counts acknowledgments that were sent alone, because there was no batch to carry
 	// them.
 	AcksSent uint64
-	// Malformed counts dropped messages: those that are not valid batches, and those in a version that this
-	// node does not speak.
+	// Malformed counts dropped messages that are not valid batches.
 	Malformed uint64
 	// Refused counts batches of new peers that were dropped because the table of peers was full.
 	Refused uint64
@@ -165,12 +159,11 @@ func (c PortConfig) Listen(bus Bus, self identity.UUID, receiver Receiver) (*Por
 		return nil, fmt.Errorf("listen: a grace of %v", c.Grace)
 	}
 	p := &Port{
-		bus: bus, self: self, receiver: receiver, versions: cmp.Or(c.Versions, currentVersions),
+		bus: bus, self: self, receiver: receiver,
 		work:  make(chan struct{}, 1),
 		timer: time.NewTimer(0),
 		table: newTable(realm, self, min(cmp.Or(c.Grace, defaultGrace), maxGrace)),
 	}
-	p.table.versions = p.versions
 	p.timer.Stop() // armTimer sets it when something is due.
 	if dialer := failoverOf(bus); dialer != nil {
 		p.backups.dialer = dialer

@@ -1,16 +1,21 @@
 package transport
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 
 	"github.com/tandem-actors/tandem/identity"
 )
 
+// The first byte of a message between two ports says what it is.
+const (
+	signalTag    = 0 // See signalMsg.
+	batchVersion = 4
+)
+
 // A batch is one message on the bus or on a direct connection. Its format is:
 //
-//	version  1 byte, never 0; see port_version.go
+//	version  1 byte, batchVersion
 //	sender   16 bytes, the uuid of the sending node
 //	flags    1 byte; see below
 //	epoch    uvarint, at least 1: the sender's epoch with the receiver
@@ -49,7 +54,6 @@ var errMalformed = errors.New("malformed batch")
 
 // A header is the part of a batch before its frames.
 type header struct {
-	version       uint8 // zero means the newest; parseBatch does not set it
 	sender        identity.UUID
 	epoch, number uint64 // zero if the batch is not numbered
 	dirty         bool   // see flagDirty
@@ -66,7 +70,7 @@ type ack struct {
 
 // append adds the header to b.
 func (h *header) append(b []byte) []byte {
-	b = append(append(b, cmp.Or(h.version, currentVersions.Newest)), h.sender[:]...)
+	b = append(append(b, batchVersion), h.sender[:]...)
 	flags := len(b) // The index of the flags, which are set as the fields are added.
 	b = append(b, 0)
 	if h.number > 0 {
@@ -89,10 +93,10 @@ func (h *header) append(b []byte) []byte {
 	return b
 }
 
-// parseBatch returns the header and the frames of a batch in a version that this node speaks. It checks the
+// parseBatch returns the header and the frames of a batch. It checks the
 // frames, so that nextFrame cannot fail. The returned frames alias data.
 func parseBatch(data []byte) (h header, frames []byte, err error) {
-	if len(data) < batchPrefix || data[0] == refusal {
+	if len(data) < batchPrefix || data[0] != batchVersion {
 		return header{}, nil, errMalformed
 	}
 	h.sender = identity.UUID(data[1:])

@@ -58,10 +58,11 @@ func TestBatch_roundTrip(t *testing.T) {
 }
 
 func TestBatch_malformed_H14(t *testing.T) {
-	head := string(append([]byte{currentVersions.Newest}, make([]byte, 16)...))
+	head := string(append([]byte{batchVersion}, make([]byte, 16)...))
 	for name, data := range map[string]string{
 		"empty":                 "",
 		"cut":                   head,
+		"another version":       "\x03" + head[1:] + "\x01\x01\x01",
 		"no version":            "\x00" + head[1:] + "\x01\x01\x01",
 		"nothing":               head + "\x00",
 		"epoch 0":               head + "\x01\x00\x01",

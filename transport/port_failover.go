@@ -130,7 +130,7 @@ func (t *table) dropBackup(now time.Time, via Bus) {
 // probeMessage returns a small message for the control subject of p, or nil if there is none. The message
 // acknowledges all that has arrived. If possible it repeats a batch, so that the peer answers.
 func (t *table) probeMessage(p *peer) []byte {
-	h := header{version: t.version(p), sender: t.self}
+	h := header{sender: t.self}
 	if p.in.epoch != 0 {
 		for class, c := range p.in.classes {
 			h.acks[class] = ack{epoch: p.in.epoch, number: c.last}

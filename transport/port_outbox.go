@@ -142,7 +142,7 @@ func (t *table) takeBatch(now time.Time, l *lane) outMsg {
 	b.inFlight = true
 	t.markReady(l)
 	t.schedule(p, earlier(l.retryAt, t.blockedAt(l)))
-	h := header{version: t.version(p), sender: t.self, epoch: p.epoch, number: b.number, dirty: p.isDirty, acks: p.in.takeAcks()}
+	h := header{sender: t.self, epoch: p.epoch, number: b.number, dirty: p.isDirty, acks: p.in.takeAcks()}
 	var room [batchHeader]byte
 	head := h.append(room[:0])
 	start := batchHeader - len(head) // The header ends where the frames begin, so they need not be moved.
@@ -165,22 +165,17 @@ func (t *table) ensureEpoch(now time.Time, p *peer) {
 	p.sentAt, p.usedAt = now, now
 }
 
-// takeAcks returns a message without frames for the next peer in ackQueue that needs one. The message is a
-// version refusal, or acknowledgments that no batch is about to carry.
+// takeAcks returns a message without frames for the next peer in ackQueue that needs one. It has the
+// acknowledgments that no batch is about to carry.
 func (t *table) takeAcks(now time.Time) (outMsg, bool) {
 	for p := t.ackQueue.pop(); p != nil; p = t.ackQueue.pop() {
 		p.isAckQueued = false
-		if p.needsRefusal {
-			p.needsRefusal = false
-			t.ackBuf = t.versions.appendRefusal(t.ackBuf[:0], t.self)
-			return outMsg{subject: p.lanes[Control].subject, data: t.ackBuf, peer: p}, true
-		}
 		if l := &p.lanes[Data]; l.isReady && l.maySend() {
 			// The data batch will carry the acknowledgments. Check again later, in case it is dropped.
 			t.schedule(p, now.Add(ackDelay))
 			continue
 		}
-		h := header{version: t.version(p), sender: t.self, acks: p.in.takeAcks()}
+		h := header{sender: t.self, acks: p.in.takeAcks()}
 		if h.acks == [2]ack{} {
 			continue // A batch has already carried the acknowledgments.
 		}

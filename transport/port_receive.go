@@ -28,7 +28,12 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 	defer p.readers.Leave()
 	p.reading[class].Lock()
 	defer p.reading[class].Unlock()
-	if !p.checkVersion(peer, data) {
+	// The broker or the handshake has proved peer, and a message must not speak for another node.
+	if len(data) < batchPrefix || identity.UUID(data[1:]) != peer {
+		p.malformed.Add(1)
+		return
+	}
+	if data[0] == signalTag && p.receiveSignal(peer, data) {
 		return
 	}
 	h, frames, err := parseBatch(data)
@@ -36,7 +41,6 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 		p.malformed.Add(1)
 		return
 	}
-	h.version = data[0]
 	now := time.Now()
 	if h.number == 0 {
 		p.receiveAcks(now, class, &h)

@@ -182,12 +182,8 @@ func (t *table) resendAll(now time.Time, p *peer) {
 	}
 }
 
-// forget drops all batches for p, and starts a dirty epoch to tell p so. It does nothing for a peer without
-// a common protocol version.
+// forget drops all batches for p, and starts a dirty epoch to tell p so.
 func (t *table) forget(p *peer) {
-	if p.versionErr != nil {
-		return
-	}
 	t.drop(p)
 	t.newBatch(&p.lanes[Control]) // An empty batch is enough: its header has the dirty flag.
 }

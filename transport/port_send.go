@@ -28,7 +28,7 @@ const fewFrames = 2
 // acknowledgment.
 //
 // A frame larger than MaxFrame is a [*fault.TooLarge]. A frame to this node itself is
-// [fault.ErrMisuse]. If the node speaks no common version, the error is a [*fault.Incompatible].
+// [fault.ErrMisuse].
 func (p *Port) Send(ctx context.Context, node identity.UUID, class Class, frame []byte) error {
 	for {
 		room, err := p.trySend(node, class, frame, nil, purposePlain, nil, true)
@@ -104,8 +104,6 @@ func (p *Port) trySend(node identity.UUID, class Class, head, body []byte, purpo
 		weight = max(size, smallControl+1)
 	}
 	switch {
-	case to.versionErr != nil:
-		return nil, to.versionErr
 	case !l.isFull(weight):
 		b := p.table.put(l, head, body, min(batchSize, maxPayload))
 		if purpose == purposeHeartbeat {

@@ -38,10 +38,9 @@ const (
 // epoch with a higher number. If all earlier batches were acknowledged, a new epoch is invisible to the
 // Receiver. Otherwise the epoch is dirty: each of its batches says that frames are missing.
 type table struct {
-	realm    string
-	self     identity.UUID
-	grace    time.Duration // see PortConfig.Grace
-	versions Versions      // the protocol versions that this node supports
+	realm string
+	self  identity.UUID
+	grace time.Duration // see PortConfig.Grace
 
 	peers   map[identity.UUID]*peer
 	recent  *peer     // caches the last result of peerForSend; may be nil
@@ -64,7 +63,7 @@ type table struct {
 	ready         [2]list[*lane] // by class: lanes that have a batch to publish, in round-robin order
 	ackQueue      list[*peer]    // peers whose acknowledgments must be sent now
 	controlStreak int            // calls of take since the last one that found no control batch
-	ackBuf        []byte         // reused for messages without frames: acknowledgments and refusals
+	ackBuf        []byte         // reused for messages without frames, which have only acknowledgments
 
 	timers peerHeap  // peers that have a deadline, each at most once
 	dueNow []*peer   // reused by tick
@@ -94,10 +93,7 @@ type peer struct {
 	// both classes at once. It is locked before Port.mu. The table does not use it.
 	deliverMu sync.Mutex
 
-	version        uint8 // the protocol version for batches to the peer; zero means our newest
-	isVersionKnown bool  // the peer has sent a batch or a refusal
-	needsRefusal   bool  // the peer used a version that we cannot read, and must be told ours
-	versionErr     error // set if the two nodes have no version in common
+	isHeard bool // the peer has sent a batch
 
 	failover failover
 
@@ -220,7 +216,7 @@ func (p *peer) isIdle() bool {
 // receive processes the header of a batch of size bytes from p, starting with its acknowledgments. The result says
 // whether the caller should deliver the frames. If lost is set, frames that p sent earlier will never arrive.
 func (t *table) receive(now time.Time, p *peer, class Class, h *header, size int) (v batchResult, lost bool) {
-	t.recordVersion(p, h.version)
+	p.isHeard = true
 	p.direct.misses, p.isAbsent = 0, false // The peer is alive, whatever brokers have reported.
 	p.recordMove(now, size)
 	// A peer requests a resend of both classes when it has a new connection. The network path may have

@@ -249,14 +249,14 @@ func TestPort_B23_forgedSenderIsDropped(t *testing.T) {
 	})
 }
 
-// B-23: a node cannot claim in another node's name that there is no common protocol version.
-func TestPort_B23_forgedRefusalIsDropped(t *testing.T) {
+// B-23: a node cannot send a signal in another node's name.
+func TestPort_B23_forgedSignalIsDropped(t *testing.T) {
 	bustest.OnEachBackend(t, func(t *testing.T, be bustest.Backend) {
 		a, b := listen(t, be.Bus()), listen(t, be.Bus())
 		send(t, b, a, transport.Control, "before")
 		expect(t, a, b, transport.Control, "before")
-		refusal := append(append([]byte{0}, a.id[:]...), 9, 9)
-		if err := be.Bus().Publish("tandem.default.n."+b.id.String()+".ctl."+identity.New().String(), "", refusal); err != nil {
+		forged := append(append([]byte{0}, a.id[:]...), `{"closed":1}`...)
+		if err := be.Bus().Publish("tandem.default.n."+b.id.String()+".ctl."+identity.New().String(), "", forged); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Eventually(t, "dropped", func() bool { return b.Stats().Malformed == 1 })

@@ -113,7 +113,6 @@ func (n *Node) sendCalls(ctx context.Context, r *callReport) (err error) {
 		limited, stop := lag.WithTimeout(ctx, reportTimeout)
 		_, err = n.bus.Request(limited, subject, n.encodeCalls(r, n.reportRoom()))
 		stop()
-		n.reportLimit.Lower(err)
 		if err == nil {
 			return nil
 		}

@@ -28,25 +28,23 @@ func (b *narrowBus) Request(_ context.Context, _ string, data []byte) ([]byte, e
 	return nil, nil
 }
 
-func TestReport_isShortenedOnlyForRegistrarsThatRefuseIt(t *testing.T) {
+func TestReport_isWholeWhateverTheBrokerTakes(t *testing.T) {
 	t.Parallel()
 	const size = 60_000
-	for most, isWhole := range map[int]bool{oversize.MaxRequest: true, 64_000: false} {
-		for name, send := range map[string]func(*Node, *RunRecord) error{
-			"run": func(n *Node, r *RunRecord) error {
-				_, err := n.sendReport(t.Context(), []*letter{{Value: r}}, Report{})
-				return err
-			},
-			"call": func(n *Node, r *RunRecord) error {
-				return n.sendCalls(t.Context(), &callReport{Records: []*RunRecord{r}})
-			},
-		} {
-			n, bus := NewNode(fuzzNode), &narrowBus{most: most}
-			n.bus = bus
-			err := send(n, &RunRecord{Run: fuzzRun, Args: make([]byte, size), Result: make([]byte, size)})
-			if got := len(bus.published); err != nil || got > 2*size != isWhole {
-				t.Errorf("a %s for registrars that take %d bytes has %d: %v", name, most, got, err)
-			}
+	for name, send := range map[string]func(*Node, *RunRecord) error{
+		"run": func(n *Node, r *RunRecord) error {
+			_, err := n.sendReport(t.Context(), []*letter{{Value: r}}, Report{})
+			return err
+		},
+		"call": func(n *Node, r *RunRecord) error {
+			return n.sendCalls(t.Context(), &callReport{Records: []*RunRecord{r}})
+		},
+	} {
+		n, bus := NewNode(fuzzNode), &narrowBus{most: oversize.MaxRequest}
+		n.bus = bus
+		err := send(n, &RunRecord{Run: fuzzRun, Args: make([]byte, size), Result: make([]byte, size)})
+		if got := len(bus.published); err != nil || got <= 2*size {
+			t.Errorf("a %s has %d bytes: %v", name, got, err)
 		}
 	}
 }

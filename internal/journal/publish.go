@@ -75,9 +75,8 @@ type Node struct {
 	overdue  atomic.Pointer[letter] // The last one for which PassEnds has waited in vain.
 	receipts receiptTable
 
-	reportLimit oversize.Limit // Of a request to the collectors.
-	transfers   lag.Meter
-	listing     listing
+	transfers lag.Meter
+	listing   listing
 
 	hasMetHistory atomic.Bool // A registrar that keeps a history has answered a question.
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/journal/internal/outbox"
 	"github.com/tandem-actors/tandem/internal/link/lag"
+	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 // Limits and intervals of reports.
@@ -119,16 +120,13 @@ func (n *Node) probeOf(letters []*letter) []*letter {
 }
 
 // reportRoom returns how many bytes a request to the collectors may have.
-func (n *Node) reportRoom() int { return n.reportLimit.Size(n.bus.MaxPayload()) }
+func (n *Node) reportRoom() int { return max(oversize.Page, n.bus.MaxPayload()) }
 
 // sendReport sends as many of the first letters as fit, waits for a registrar's answer, and returns those letters.
 func (n *Node) sendReport(ctx context.Context, letters []*letter, flags Report) ([]*letter, error) {
-	for {
-		data, sent := n.encodeReport(letters, flags, n.reportRoom())
-		if _, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), data); !n.reportLimit.Lower(err) {
-			return sent, err
-		}
-	}
+	data, sent := n.encodeReport(letters, flags, n.reportRoom())
+	_, err := n.bus.Request(ctx, n.subjects.batches(n.id.UUID.String()), data)
+	return sent, err
 }
 
 // encodeReport encodes as many of the first letters as fit into a message, and returns these, too. flags has the

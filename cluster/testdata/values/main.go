@@ -98,7 +98,7 @@ func (s subject) checkPayloads(sent reflect.Value) {
 		got := reflect.New(s.typ)
 		data, err := value.EncodeAs(sent.Elem().Interface(), s.typ, role)
 		if err == nil {
-			if err = value.Decode(data, got.Interface(), role == value.Argument, nil); err != nil && role == value.Message {
+			if err = value.Decode(data, got.Interface(), role == value.Argument); err != nil && role == value.Message {
 				s.fail(way, sent, "the reader fails: %v", err)
 			}
 		}
@@ -115,7 +115,7 @@ func (s subject) checkJSON(sent reflect.Value) {
 		want, wantErr = try(func() ([]byte, error) { return gojson.Correct(want, sent.Interface()) })
 	}
 	want = []byte(strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(string(want))) // We do not write for HTML.
-	got, err := try(func() ([]byte, error) { return value.DecodeJSON(must(value.EncodeJSON(sent.Interface())), nil) })
+	got, err := try(func() ([]byte, error) { return value.DecodeJSON(must(value.EncodeJSON(sent.Interface()))) })
 	switch {
 	case wantErr != nil && err != nil || err != nil && (hasOpaque(s.typ) || losesField(err)):
 		counts[way+": refused"]++
@@ -130,7 +130,7 @@ func (s subject) checkJSON(sent reflect.Value) {
 	counts[way+": equal"]++
 	theirs, ours := reflect.New(s.typ), reflect.New(s.typ)
 	_, wantErr = try(func() ([]byte, error) { return nil, json.Unmarshal(want, theirs.Interface()) })
-	err = value.Decode(must(value.JSON(want).Encode(false)), ours.Interface(), false, nil)
+	err = value.Decode(value.JSON(want).Encode(), ours.Interface(), false)
 	if wantErr == nil && (err != nil && !hasOpaque(s.typ) && !losesField(err) || err == nil && string(choices(ours, nil)) != string(choices(theirs, nil))) {
 		s.fail("from JSON", sent, "%s became %x, %v, want %x", want, choices(ours, nil), err, choices(theirs, nil))
 	}

@@ -5,7 +5,6 @@ import (
 
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/chunks"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -18,20 +17,17 @@ const large = 1 << 20
 // in chunks before the message, so that other traffic to the same node waits for one chunk at most.
 const maxInline = 64 << 10
 
-// MayChunk reports whether an argument or a result is large enough to be sent in chunks, provided that the
-// other node supports it.
+// MayChunk reports whether an argument or a result is large enough to be sent in chunks.
 func (h *Host) MayChunk(value []byte) bool { return len(value) > min(maxInline, h.maxPayload()) }
 
 // isChunked reports whether value is sent in chunks before its message, which is of the given kind. Stream
 // values are chunked only if they do not fit into a frame, because each chunked value must wait until the
 // previous one has arrived.
 func (s *Side) isChunked(kind actorcontext.Kind, value []byte) bool {
-	if len(value) > s.host.maxPayload() || kind == actorcontext.Yield || !s.host.MayChunk(value) {
+	if kind == actorcontext.Yield {
 		return len(value) > s.host.maxPayload()
 	}
-	// The value fits into a frame, so chunks are optional, and an older node gets the value whole.
-	isV3, _ := s.host.SupportsV3(s.Peer().Node.UUID)
-	return isV3
+	return s.host.MayChunk(value)
 }
 
 // largeBytes returns how much value counts toward the byte limit of unread values: its size if it is large, and
@@ -49,12 +45,6 @@ func (h *Host) CheckSize(value []byte) error {
 		return &fault.TooLarge{Size: len(value), Limit: h.Cfg.MaxMessage}
 	}
 	return nil
-}
-
-// TooOld returns the error for a value that does not fit into a frame, when its destination does not support
-// chunks.
-func (h *Host) TooOld(node identity.NodeID, size int) error {
-	return fmt.Errorf("node %v is of an older release, which takes less: %w", node, &fault.TooLarge{Size: size, Limit: h.maxPayload()})
 }
 
 // maxPayload returns the size of the largest payload that fits into a frame of the stream.
@@ -99,9 +89,6 @@ func (s *Side) isSending(value []byte) bool { return s.sending != nil && s.sendi
 // announceValue sends the Announce message that starts the transfer of value. Its results are those of
 // sendChunks: the caller waits for again, here until the port has room or the peer answers. s.mu is held.
 func (s *Side) announceValue(kind actorcontext.Kind, value []byte) (again <-chan struct{}, err error) {
-	if isV3, _ := s.host.SupportsV3(s.Peer().Node.UUID); !isV3 {
-		return nil, s.host.TooOld(s.Peer().Node, len(value))
-	}
 	number := s.host.values.Add(1)
 	msg := actorcontext.Message{Kind: actorcontext.Announce, Seq: number, Caller: s.Me(), Size: uint64(len(value)), For: kind}
 	// The peer has no side yet. With the target, it can refuse the opening before the argument is sent.

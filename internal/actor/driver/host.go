@@ -119,40 +119,6 @@ func (h *Host) AsNode(err error) error {
 	return boxed
 }
 
-// wireV3 is the first version of the wire protocol in which values may be JSON, and may be larger than a
-// message of the bus.
-const wireV3 = 3
-
-// SupportsV3 reports whether a node understands JSON values, chunked values and baggage. known is false if this
-// node has not learned its version yet.
-func (h *Host) SupportsV3(node identity.UUID) (isV3, known bool) {
-	version, known := h.Port.Version(node)
-	return known && version >= wireV3, known
-}
-
-// wireV4 is the first version of the wire protocol in which bytes that stand for base64 text travel as they are.
-const wireV4 = 4
-
-// SupportsV4 reports whether p is known to read such bytes. Only endpoints send them, so it does not ask a callee.
-func SupportsV4(p Peer) bool {
-	switch p := p.(type) {
-	case *LocalCall:
-		return p.host.supportsV4(p.host.ID.UUID)
-	case *Parent:
-		return SupportsV4(&p.Side)
-	case *Child:
-		return SupportsV4(&p.Side)
-	case *Side:
-		return p.host.supportsV4(p.Peer().Node.UUID)
-	}
-	return false
-}
-
-func (h *Host) supportsV4(node identity.UUID) bool {
-	version, known := h.Port.Version(node)
-	return known && version >= wireV4
-}
-
 // AwaitRoom waits until room is closed or ctx is done. It returns the cause of ctx, or nil if ctx is not done.
 func AwaitRoom(ctx context.Context, room <-chan struct{}) error {
 	select {
@@ -262,10 +228,8 @@ func (e *Endpoint) runInTurn(ctx context.Context, t *mailbox.Turn, caller Peer, 
 // ownsResult reports whether the result of run is used by nothing else.
 func (e *Endpoint) ownsResult() bool { return e.GivesResult || e.Mailbox != nil }
 
-// A Peer is the other end of a context, as far as encoding and decoding values depends on it.
+// A Peer is the other end of a context, as far as decoding values depends on it.
 type Peer interface {
-	// SupportsV3 is [Host.SupportsV3] for the peer's node. It may block to ask that node.
-	SupportsV3(ctx context.Context) bool
 	// Owner returns the [Host.Owner] on this side.
 	Owner() any
 }

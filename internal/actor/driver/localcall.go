@@ -270,12 +270,6 @@ func (c *LocalCall) LeaveForCaller() { c.expand().LeaveForCaller() }
 // IsLocal returns true, because the caller is on this node. See [Side.IsLocal].
 func (*LocalCall) IsLocal() bool { return true }
 
-// SupportsV3 implements [Peer].
-func (c *LocalCall) SupportsV3(context.Context) bool {
-	isV3, _ := c.host.SupportsV3(c.host.ID.UUID)
-	return isV3
-}
-
 // Owner implements [Peer].
 func (c *LocalCall) Owner() any { return c.host.Owner }
 

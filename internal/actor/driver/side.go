@@ -114,12 +114,6 @@ func (s *Side) Endpoint() string { return s.m.About().Endpoint }
 // IsLocal reports whether the other side is on this node, too.
 func (s *Side) IsLocal() bool { return s.localPeer != nil }
 
-// SupportsV3 implements [Peer].
-func (s *Side) SupportsV3(context.Context) bool {
-	isV3, _ := s.host.SupportsV3(s.Peer().Node.UUID)
-	return isV3
-}
-
 // Owner returns the [Host.Owner].
 func (s *Side) Owner() any { return s.host.Owner }
 

@@ -233,25 +233,23 @@ func (n *Node) claim(from identity.UUID, msg *actorcontext.Message) bool {
 	return false
 }
 
-// beginChunked enters s into the tables, sends the argument of msg in chunks, and then opens the context. isKnown says
-// whether the peer has revealed its version. If not, the opening fails with the reason why the wait for that has ended.
-func (t *LinkTable) beginChunked(ctx context.Context, l *Link, s *driver.Parent, msg *actorcontext.Message, isKnown bool) error {
-	if !isKnown {
-		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case t.host.Closing.Err() != nil:
-			return fault.ErrClosed
-		default:
-			return fmt.Errorf("node %v does not answer: %w", l.id, fault.ErrUnreachable)
-		}
-	}
+// beginChunked enters s into the tables, sends the argument of msg in chunks, and then opens the context. If the peer has
+// never answered, the error is [fault.ErrUnreachable] and no [*fault.LinkLost], after which the work might have begun.
+func (t *LinkTable) beginChunked(ctx context.Context, l *Link, s *driver.Parent, msg *actorcontext.Message) error {
 	l, err := t.addWaiting(l, s)
 	if err != nil {
 		return err
 	}
-	if err = s.OpenChunked(ctx, msg, func() (<-chan struct{}, error) { return t.trySendControl(l.id.UUID, msg) }); err != nil {
-		l.remove(&s.Side)
+	if l.isUnheard() { // Only a control message shows at once that a node has no subscription.
+		t.SendControl(l.id.UUID, &actorcontext.Message{Kind: actorcontext.Ping})
+	}
+	err = s.OpenChunked(ctx, msg, func() (<-chan struct{}, error) { return t.trySendControl(l.id.UUID, msg) })
+	if err == nil {
+		return nil
+	}
+	l.remove(&s.Side)
+	if lost, ok := errors.AsType[*fault.LinkLost](err); ok && ctx.Err() == nil && l.isUnheard() {
+		return fmt.Errorf("node %v does not answer (%s): %w", l.id, lost.Why, fault.ErrUnreachable)
 	}
 	return err
 }

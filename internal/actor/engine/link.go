@@ -33,12 +33,17 @@ type Link struct {
 	all      driver.List                    // All sides on the link.
 	pending  map[identity.UUID]chan<- error // Unanswered Kill requests and round trips, by ID.
 	liveness actorcontext.Link              // Decides when the peer is lost. It restarts when an idle link is used.
-	activity chan struct{}                  // Closed at the next frame. It is nil if no goroutine waits.
 	idle     int                            // Heartbeats without a context or a request.
 	gone     bool                           // Taken out of the node's table.
 
 	mayReconnect bool // The latest refusal is no sign of the peer's death.
 }
+
+// recordFrame records that a frame of the peer has arrived. It stores at least 1, because 0 stands for none.
+func (l *Link) recordFrame() { l.lastFrame.Store(max(1, l.table.beats.Load())) }
+
+// isUnheard reports whether no frame of the peer has arrived on l.
+func (l *Link) isUnheard() bool { return l.lastFrame.Load() == 0 }
 
 // isReconnecting reports whether the peer has no subscription, but is expected back. l.mu is held.
 func (l *Link) isReconnecting() bool { return l.mayReconnect && l.liveness.IsRefused() }

@@ -144,14 +144,7 @@ func (t *LinkTable) broken(node identity.UUID, err error) {
 	if l == nil {
 		return
 	}
-	l.notifyActivity()
 	lost := &fault.LinkLost{Peer: l.id, Why: err.Error()}
-	// The node speaks an incompatible protocol. Nothing has run there, and it could not read a message about
-	// the loss.
-	if _, foreign := errors.AsType[*fault.Incompatible](err); foreign {
-		t.report(l, endLost(l.Contexts(), fmt.Errorf("node %v: %w", l.id, err)), lost)
-		return
-	}
 	l.exited.Store(l.exited.Load() || errors.Is(err, transport.ErrGone)) // A later loss must not clear it.
 	ended := endLost(l.Contexts(), lost)
 	t.report(l, ended, lost)
@@ -177,7 +170,6 @@ func (t *LinkTable) unreachable(node identity.UUID, mayReconnect bool) {
 	}
 	isGone, lastFrame := t.registry().IsGone(node), l.lastFrame.Load()
 	heardSince := l.refused(time.Now(), mayReconnect && !isGone)
-	l.notifyActivity()
 	select {
 	case t.checkSoon <- struct{}{}:
 	default: // The token is there already.

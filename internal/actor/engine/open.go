@@ -149,7 +149,7 @@ func (n *Node) check(ctx context.Context, kind actorcontext.Kind, c *Call, me *i
 // dial creates the parent's side of a context and sends its opening. kind is Open or Call. After an error, the opening
 // has not been sent and the side is in no table.
 func (n *Node) dial(ctx context.Context, kind actorcontext.Kind, c *Call) (*driver.Parent, error) {
-	baggage := n.Links.baggageFor(ctx, c.Actor.Node)
+	baggage := n.Links.baggageOf(ctx)
 	turns := n.Links.turnsFor(ctx, c.Actor.Node)
 	me := n.Caller(ctx)
 	if err := n.check(ctx, kind, c, me); err != nil {
@@ -190,26 +190,20 @@ func checkFits(name string, as error) error {
 	return fmt.Errorf("%w: %w", as, identity.CheckName(name))
 }
 
-// begin enters a parent's side into the tables and opens the other side. A large argument is sent in chunks if the
-// peer supports that. If the peer does not reveal its version, beginChunked returns the error.
+// begin enters a parent's side into the tables and opens the other side. A large argument is sent in chunks.
 func (n *Node) begin(ctx context.Context, l *Link, s *driver.Parent, msg *actorcontext.Message) error {
 	if l.local {
 		return n.beginLocal(l, s, mailbox.Chain(ctx), msg)
 	}
 	if n.MayChunk(msg.Payload) {
-		if isV3, known := n.Links.SupportsV3(ctx, l.id); isV3 || !known {
-			return n.Links.beginChunked(ctx, l, s, msg, known)
-		}
+		return n.Links.beginChunked(ctx, l, s, msg)
 	}
 	err := n.Links.beginInOneFrame(ctx, l, s, msg)
-	// An argument that is too large for a frame, if only together with the header, falls back to chunks.
+	// An argument that is too large for a frame, if only together with the header, is sent in chunks, too.
 	if err == nil || ctx.Err() != nil || !errors.As(err, new(*fault.TooLarge)) {
 		return err
 	}
-	if isV3, known := n.Links.SupportsV3(ctx, l.id); isV3 || !known {
-		return n.Links.beginChunked(ctx, l, s, msg, known)
-	}
-	return n.TooOld(l.id, len(msg.Payload))
+	return n.Links.beginChunked(ctx, l, s, msg)
 }
 
 // beginInOneFrame enters s into the tables, and opens its context with a message that carries its argument. It sends

@@ -47,14 +47,11 @@ func (a *Actor) IsCanceled() bool { return a.isEnding.Load() }
 // Refusal implements [mailbox.Actor].
 func (a *Actor) Refusal() error { return actorNotFound(a.ID.UUID) }
 
-// turnsFor returns the chain of ctx for a call to the node id, if that is another node and accepts one. Like
-// baggageFor, it may block, and never makes a call fail.
+// turnsFor returns the chain of ctx for a call to the node id, if that is another node. Like baggage, it never
+// makes a call fail.
 func (t *LinkTable) turnsFor(ctx context.Context, id identity.NodeID) string {
 	chain := mailbox.Chain(ctx)
 	if chain == nil || id.UUID == t.host.ID.UUID {
-		return ""
-	}
-	if isV3, _ := t.SupportsV3(ctx, id); !isV3 {
 		return ""
 	}
 	if text := chain.Wire(); len(text) <= t.host.Port.MaxFrame()/4 {

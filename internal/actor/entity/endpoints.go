@@ -4,16 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/actor/driver"
-	"github.com/tandem-actors/tandem/internal/actor/engine"
-	"github.com/tandem-actors/tandem/internal/actor/refusals"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
@@ -23,10 +19,8 @@ import (
 // without wants, and the call gets the usual error from the actor.
 
 const (
-	wantsEndpoint = "entity-for" // A host has it if it checks wants, unlike those of release 0.5.0. It does nothing.
-	maxHosts      = 4096         // Of how many hosts a router remembers that.
-	maxNoted      = 1024         // How many endpoints of a kind a host remembers as present, and as missing.
-	missingFor    = time.Minute  // How long an endpoint counts as missing. Other keys may have it.
+	maxNoted   = 1024        // How many endpoints of a kind a host remembers as present, and as missing.
+	missingFor = time.Minute // How long an endpoint counts as missing. Other keys may have it.
 )
 
 var errUnfit = errors.New("no host has the endpoint")
@@ -152,50 +146,4 @@ func (s *search) askFitHosts(ctx context.Context, hosts []identity.ActorID) (ide
 		return s.askHosts(ctx, hosts)
 	}
 	return id, err
-}
-
-// oldLast yields hosts in their order, but last those that would ignore the wants of s. The error is that of a host that
-// could not be asked about this.
-func (s *search) oldLast(ctx context.Context, hosts []identity.ActorID) iter.Seq2[identity.ActorID, error] {
-	return func(yield func(identity.ActorID, error) bool) {
-		var old []identity.ActorID
-		for _, host := range hosts {
-			if isOld, err := s.ignoresWants(ctx, host); isOld {
-				old = append(old, host)
-			} else if !yield(host, err) {
-				return
-			}
-		}
-		for _, host := range old {
-			if !yield(host, nil) {
-				return
-			}
-		}
-	}
-}
-
-// ignoresWants reports whether s has wants that host would not check. The router remembers what the host says.
-func (s *search) ignoresWants(ctx context.Context, host identity.ActorID) (bool, error) {
-	if len(s.wants) == 0 || host.Node == s.node.ID.Node {
-		return false, nil
-	}
-	s.mu.Lock()
-	isOld, isKnown := s.oldHosts[host.UUID]
-	s.mu.Unlock()
-	if isKnown {
-		return isOld, nil
-	}
-	ctx, end := refusals.Probing(ctx)
-	defer end()
-	_, _, err := s.node.Call(ctx, &engine.Call{Actor: host, Endpoint: wantsEndpoint})
-	if isOld = ctx.Err() == nil && errors.Is(err, fault.ErrNoEndpoint); err != nil && !isOld {
-		return false, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.oldHosts == nil || len(s.oldHosts) >= maxHosts {
-		s.oldHosts = make(map[identity.UUID]bool)
-	}
-	s.oldHosts[host.UUID] = isOld
-	return isOld, nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Only the hosts of a kind know whether each owner has its own keys. A router assumes that owners share them, and asks
-// if no host has the endpoint for that. Routers of earlier releases do not ask, so they cannot mix up owners.
+// if no host has the endpoint for that.
 
 const (
 	perOwnerEndpoint = "per-owner"     // A host has it if each owner has its own keys. It does nothing.
@@ -47,9 +47,9 @@ func (r keyRule) endpoint() string {
 
 // endpoints returns what the host of k serves for routers.
 func (k *hosted) endpoints() []driver.Endpoint {
-	nothing := func(context.Context, driver.Peer, []byte) ([]byte, error) { return nil, nil }
-	all := []driver.Endpoint{k.endpoint(), {Name: wantsEndpoint, Func: nothing}}
+	all := []driver.Endpoint{k.endpoint()}
 	if k.PerOwner {
+		nothing := func(context.Context, driver.Peer, []byte) ([]byte, error) { return nil, nil }
 		all = append(all, driver.Endpoint{Name: perOwnerEndpoint, Func: nothing})
 	}
 	return all

@@ -35,7 +35,6 @@ type Router struct {
 	locations  map[string]location         // By the name of the entity.
 	sequencers map[sequencerKey]*sequencer // While calls use them.
 	kinds      map[string]keyRule          // Has the kinds that have had a host.
-	oldHosts   map[identity.UUID]bool      // Whether a host ignores wants, if that is known.
 }
 
 // A location is where an entity ran when it was last asked for.
@@ -220,7 +219,7 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 	var passed []identity.NodeID // Hosts that are unable or unfit.
 	hasUnfit, hasHope := false, false
 	s.lacking = 0
-	for host, err := range s.oldLast(ctx, hosts) {
+	for _, host := range hosts {
 		if slices.Contains(s.refusers, host.Node) {
 			continue
 		}
@@ -228,12 +227,7 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 			hasUnfit = true
 			continue
 		}
-		var a answer
-		if err == nil {
-			a, err = s.askAfter(ctx, host, passed)
-		} else {
-			a, err = s.answerFor(ctx, host, err)
-		}
+		a, err := s.askAfter(ctx, host, passed)
 		if err == nil && a.Verdict == held && a.Holder != host.Node {
 			if at := slices.IndexFunc(hosts, func(h identity.ActorID) bool { return h.Node == a.Holder }); at >= 0 && !slices.Contains(s.refusers, a.Holder) {
 				obstacle = errors.New(a.Why) // If the holder refuses the key, this host may take it in the next round.
@@ -394,7 +388,7 @@ func (s *search) answerFor(ctx context.Context, host identity.ActorID, err error
 		return a, err
 	case errors.Is(err, fault.ErrNoEndpoint):
 		s.lacking++
-		const why = "node %v is of a release without entities, or differs from the others in whether owners share keys"
+		const why = "node %v differs from the others in whether owners share keys"
 		return answer{Verdict: denied, Why: fmt.Sprintf(why, host.Node)}, nil
 	case errors.As(err, new(*fault.LinkLost)), errors.As(err, new(*fault.Canceled)),
 		slices.ContainsFunc(passing, func(why error) bool { return errors.Is(err, why) }):

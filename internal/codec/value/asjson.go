@@ -276,7 +276,7 @@ func (d *decoder) jsonItem(v reflect.Value, p *plan) error {
 		}
 		return byBinary.first().read(v, data)
 	}
-	data, err := fromJSON("", text, false)
+	data, err := fromJSON(text, false)
 	if err != nil {
 		return err
 	}

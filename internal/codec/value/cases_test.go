@@ -52,10 +52,7 @@ func readInList(text string) (list any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := j.Encode(false)
-	if err == nil {
-		err = value.Decode(data, &list, true, isToday)
-	}
+	err = value.Decode(j.Encode(), &list, true)
 	return list, err
 }
 
@@ -63,7 +60,7 @@ func readInList(text string) (list any, err error) {
 func writeInList(v any) string {
 	data, err := value.EncodeJSON([]any{v})
 	if err == nil {
-		data, err = value.DecodeJSON(data, isToday)
+		data, err = value.DecodeJSON(data)
 	}
 	if err != nil {
 		return "refused"

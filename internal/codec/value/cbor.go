@@ -37,7 +37,7 @@ const (
 	breakCode  = 0xff           // The break code.
 )
 
-// Tags as they are encoded. Decoders of earlier releases skip the last two.
+// Tags as they are encoded.
 const (
 	// shortMark is tag 55799, "CBOR follows", in its usual spelling.
 	shortMark = "\xd9\xd9\xf7"

@@ -9,7 +9,7 @@ import (
 // choose writes a value that has marshalers or no exported fields. It uses the first form that keeps the data:
 //
 //  1. MarshalCBOR or MarshalBinary
-//  2. its fields or elements, which is what earlier releases send; if a marshaler has the data of
+//  2. its fields or elements; if a marshaler has the data of
 //     unexported fields, its output is added
 //  3. another marshaler
 //
@@ -124,7 +124,7 @@ func (e *encoder) output(m *marshaler, data []byte) (err error) {
 	case m.bit != byJSON:
 		e.bytes(majorBytes, data)
 	case e.inAny:
-		data, err = fromJSON("", data, false)
+		data, err = fromJSON(data, false)
 		e.Write(data)
 	default:
 		e.WriteString(tagEmbedded)

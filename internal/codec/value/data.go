@@ -28,28 +28,21 @@ const (
 	keptPlain = mark + "\xfd"
 )
 
-// Encode returns the payload of d. isOld is as in [Decode]. readsTagged reports whether the reader knows
-// [taggedPrefix].
-func (d Data) Encode(isOld, readsTagged func() bool) ([]byte, error) {
+// Encode returns the payload of d.
+func (d Data) Encode() []byte {
 	switch {
 	case d.IsKept && d.IsPlain:
-		return []byte(keptPlain), nil
+		return []byte(keptPlain)
 	case d.IsKept:
-		return []byte(kept), nil
+		return []byte(kept)
 	case d.Bytes == nil:
-		return d.JSON.Encode(isOld())
+		return d.JSON.Encode()
 	case d.IsPlain:
-		return AsPlain(EncodeRaw(d.Bytes), isOld), nil
+		return AsPlain(EncodeRaw(d.Bytes))
 	case !d.AsBase64:
-		return EncodeRaw(d.Bytes), nil
-	case readsTagged():
-		return slices.Insert(d.Bytes, 0, binary.BigEndian.AppendUint32([]byte(taggedPrefix), uint32(len(d.Bytes)))...), nil
-	case isOld():
-		return Base64(d.Bytes).Encode(true)
+		return EncodeRaw(d.Bytes)
 	}
-	size := Base64Size(len(d.Bytes))
-	b := append(make([]byte, 0, PayloadSize(size)), base64Prefix...)
-	return appendBase64(binary.BigEndian.AppendUint32(b, uint32(size)), d.Bytes), nil
+	return slices.Insert(d.Bytes, 0, binary.BigEndian.AppendUint32([]byte(taggedPrefix), uint32(len(d.Bytes)))...)
 }
 
 // taggedPrefix begins the payload of bytes that stand for their base64 text, but travel as they are. Most readers want
@@ -66,20 +59,11 @@ func taggedIn(data []byte) (raw []byte, ok bool) {
 	return rest[4:], true
 }
 
-// base64Prefix begins the payload of JSON that stands for bytes. Its length takes four bytes, and that of all other
-// JSON eight. Every release reads both.
-const base64Prefix = mark + tagEmbedded + "\x5a"
-
 // Undecoded is a received value whose receiver decides at run time whether to decode it as bytes or as JSON.
-type Undecoded struct {
-	payload []byte
-	isOld   bool // The payload has no mark and is from an earlier release, so it may be raw or CBOR.
-}
+type Undecoded struct{ payload []byte }
 
-// Defer returns the payload data without decoding it. isOld is as in [Decode].
-func Defer(data []byte, isOld func() bool) Undecoded {
-	return Undecoded{data, !bytes.HasPrefix(data, []byte(mark)) && isOld()}
-}
+// Defer returns the payload data without decoding it.
+func Defer(data []byte) Undecoded { return Undecoded{data} }
 
 // Kept reports whether u only stands for bytes that its caller keeps; see [Data].IsKept. d has the flags, and no
 // content.
@@ -89,29 +73,29 @@ func (u Undecoded) Kept() (d Data, ok bool) {
 	return d, d.IsKept
 }
 
-// IsBytes reports whether it is certain that the sender has sent a []byte.
+// IsBytes reports whether the sender has sent a []byte.
 func (u Undecoded) IsBytes() bool {
 	if rest, isMarked := bytes.CutPrefix(u.payload, []byte(mark)); isMarked {
 		return len(rest) > 0 && rest[0] == longBytes // See EncodeRaw.
 	}
-	return !u.isOld
+	return true
 }
 
-// IsCBOR reports whether it is certain that the sender has sent CBOR, as Go does unless its reader asks for JSON.
+// IsCBOR reports whether the sender has sent CBOR, as Go does unless its reader asks for JSON.
 func (u Undecoded) IsCBOR() bool {
 	_, isBase64 := taggedIn(u.payload)
 	isOther := IsJSON(u.payload) || isBase64 || u.IsBytes()
 	return bytes.HasPrefix(u.payload, []byte(mark)) && !isOther
 }
 
-// SentBytes returns the value if it is certain that the sender has sent bytes, raw or as [Data.AsBase64].
+// SentBytes returns the value if the sender has sent bytes, raw or as [Data.AsBase64].
 func (u Undecoded) SentBytes() (data []byte, ok bool) {
 	if data, ok := taggedIn(u.payload); ok {
 		return data, true
 	}
 	item, isMarked := bytes.CutPrefix(u.payload, []byte(mark))
 	isByteString := isMarked && len(item) > 0 && item[0]>>5 == majorBytes // As for a named type of Go.
-	if !u.IsBytes() && !isByteString && !bytes.HasPrefix(u.payload, []byte(base64Prefix)) {
+	if !u.IsBytes() && !isByteString {
 		return nil, false
 	}
 	data, err := u.Bytes()
@@ -132,14 +116,13 @@ func (u Undecoded) Bytes() ([]byte, error) {
 
 // JSON returns the value as [DecodeJSON] does. It may reuse the payload, so u must not be used afterwards.
 func (u Undecoded) JSON() (JSON, error) {
-	return DecodeJSON(u.payload, func() bool { return u.isOld })
+	return DecodeJSON(u.payload)
 }
 
 // Base64 returns data as a JSON string in base64.
-func Base64(data []byte) JSON { return appendBase64(make([]byte, 0, Base64Size(len(data))), data) }
-
-func appendBase64(b, data []byte) []byte {
-	return append(base64.StdEncoding.AppendEncode(append(b, '"'), data), '"')
+func Base64(data []byte) JSON {
+	b := append(make([]byte, 0, Base64Size(len(data))), '"')
+	return append(base64.StdEncoding.AppendEncode(b, data), '"')
 }
 
 // Base64Size returns the length of the result of [Base64] for n bytes.

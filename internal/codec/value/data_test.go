@@ -10,12 +10,10 @@ import (
 	"unicode/utf8"
 )
 
-func isNew() bool { return false }
-
 func TestData_bytesArriveAsBytesOrAsBase64(t *testing.T) {
 	for _, data := range [][]byte{{}, {0}, []byte(`"text"`), []byte(mark), []byte(mark + tagEmbedded + "x")} {
-		payload, _ := Data{Bytes: data}.Encode(nil, nil)
-		u := Defer(payload, isNew)
+		payload := Data{Bytes: data}.Encode()
+		u := Defer(payload)
 		if got, err := u.Bytes(); !u.IsBytes() || got == nil || !bytes.Equal(got, data) {
 			t.Errorf("%q arrives as %q, %v; IsBytes = %v", data, got, err, u.IsBytes())
 		}
@@ -27,18 +25,12 @@ func TestData_bytesArriveAsBytesOrAsBase64(t *testing.T) {
 }
 
 func TestUndecoded_otherValuesAreNotBytes(t *testing.T) {
-	text, _ := Data{JSON: JSON(`"aGk="`)}.Encode(isNew, nil)
+	text := Data{JSON: JSON(`"aGk="`)}.Encode()
 	number, _ := Encode(7)
-	old, _ := Marshal(7)
-	for want, u := range map[string][]Undecoded{
-		`"aGk="`: {Defer(text, isNew)},
-		"7":      {Defer(number, isNew), Defer(old, func() bool { return true })},
-	} {
-		for _, u := range u {
-			isBytes := u.IsBytes()
-			if got, err := u.JSON(); isBytes || string(got) != want {
-				t.Errorf("JSON = %s, %v; IsBytes = %v; want %s", got, err, isBytes, want)
-			}
+	for want, u := range map[string]Undecoded{`"aGk="`: Defer(text), "7": Defer(number)} {
+		isBytes := u.IsBytes()
+		if got, err := u.JSON(); isBytes || string(got) != want {
+			t.Errorf("JSON = %s, %v; IsBytes = %v; want %s", got, err, isBytes, want)
 		}
 	}
 }
@@ -73,31 +65,25 @@ func FuzzPlainString(f *testing.F) {
 
 func TestData_bytesAsBase64AreTheSameForEveryReader(t *testing.T) {
 	for _, data := range [][]byte{{}, []byte("hi"), []byte(mark), []byte(taggedPrefix), bytes.Repeat([]byte{0xff}, 100_000)} {
-		for version := 2; version <= 4; version++ {
-			isOld := func() bool { return version == 2 }
-			payload, err := Data{Bytes: append(make([]byte, 0, 64), data...), AsBase64: true}.Encode(isOld, func() bool { return version == 4 })
-			if err != nil || bytes.HasPrefix(payload, []byte(taggedPrefix)) != (version == 4) {
-				t.Fatalf("version %d: payload %.20q, %v", version, payload, err)
-			}
-			var text string
-			var anything any
-			err = errors.Join(Decode(payload, &text, false, isOld), Decode(payload, &anything, false, isOld))
-			if err != nil || text != base64.StdEncoding.EncodeToString(data) || anything != text {
-				t.Errorf("version %d: %.20q is read as %.20q and %.20q, %v", version, data, text, anything, err)
-			}
-			if got, err := DecodeJSON(payload, isOld); err != nil || !bytes.Equal(got, Base64(data)) {
-				t.Errorf("version %d: the JSON of %.20q is %.20q, %v", version, data, got, err)
-			}
-			if version == 2 { // Such a node gets text in CBOR, and converts it by its own rules.
-				continue
-			}
-			raw, err := DecodeRaw(payload)
-			if sent, ok := Defer(payload, isOld).SentBytes(); err != nil || !ok || !bytes.Equal(raw, data) || !bytes.Equal(sent, data) {
-				t.Errorf("version %d: the bytes of %.20q are %.20q and %.20q, %v", version, data, raw, sent, err)
-			}
-			if _, err := DecodeRaw(payload[:len(payload)-1]); err == nil {
-				t.Errorf("version %d: a payload that was cut short is read", version)
-			}
+		payload := Data{Bytes: append(make([]byte, 0, 64), data...), AsBase64: true}.Encode()
+		if !bytes.HasPrefix(payload, []byte(taggedPrefix)) {
+			t.Fatalf("payload %.20q", payload)
+		}
+		var text string
+		var anything any
+		err := errors.Join(Decode(payload, &text, false), Decode(payload, &anything, false))
+		if err != nil || text != base64.StdEncoding.EncodeToString(data) || anything != text {
+			t.Errorf("%.20q is read as %.20q and %.20q, %v", data, text, anything, err)
+		}
+		if got, err := DecodeJSON(payload); err != nil || !bytes.Equal(got, Base64(data)) {
+			t.Errorf("the JSON of %.20q is %.20q, %v", data, got, err)
+		}
+		raw, err := DecodeRaw(payload)
+		if sent, ok := Defer(payload).SentBytes(); err != nil || !ok || !bytes.Equal(raw, data) || !bytes.Equal(sent, data) {
+			t.Errorf("the bytes of %.20q are %.20q and %.20q, %v", data, raw, sent, err)
+		}
+		if _, err := DecodeRaw(payload[:len(payload)-1]); err == nil {
+			t.Errorf("a payload that was cut short is read")
 		}
 	}
 }

@@ -148,9 +148,6 @@ func (d *decoder) json() (JSON, error) {
 
 // basic reads a v that has a [plan.base].
 func (d *decoder) basic(v reflect.Value, p *plan) (err error) {
-	if v.Kind() == reflect.Struct && d.cut("\xa0") { // Earlier releases send a struct without fields.
-		return nil
-	}
 	base := reflect.New(p.base).Elem()
 	d.rest, err = d.modes.first(d.rest, base, planOf(p.base))
 	if err != nil {

@@ -19,8 +19,7 @@ var fitTraits = map[reflect.Kind]traits{reflect.Array: holdsArray, reflect.Float
 // numbers to floats. It reads CBOR that has been decoded already, and so is well-formed.
 type fitChecker struct {
 	reader
-	fromJSON     bool // The CBOR was converted from JSON, and has the digits of its numbers.
-	roundsFloats bool // A float64 may be a number of JSON, so a float32 takes the nearest value.
+	fromJSON bool // The CBOR was converted from JSON, and has the digits of its numbers.
 }
 
 // value checks that the next item fits the type of p.
@@ -197,7 +196,7 @@ func (c *fitChecker) number(p *plan, major byte, n uint64, size int) error {
 		}
 	case majorSimple:
 		isNarrowed := size == 8 && width == 32
-		if f := math.Float64frombits(n); isNarrowed && !c.roundsFloats && !fitsFloat32(f) {
+		if f := math.Float64frombits(n); isNarrowed && !fitsFloat32(f) {
 			rounded = f
 		}
 	case majorBytes, majorText: // JSON has text in a field with the option string.

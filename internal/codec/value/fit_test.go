@@ -46,12 +46,12 @@ func fitSend(t *testing.T, sent, into any) error {
 	t.Helper()
 	data, err := Encode(sent)
 	if text, ok := sent.(JSON); ok {
-		data, err = text.Encode(false)
+		data, err = text.Encode(), nil
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Decode(data, into, true, nil)
+	return Decode(data, into, true)
 }
 
 func TestDecode_refusesWhatDoesNotFit(t *testing.T) {
@@ -129,18 +129,6 @@ func TestDecode_takesWhatFits(t *testing.T) {
 	}
 }
 
-func TestDecode_roundsTheJSONOfOldNodes(t *testing.T) {
-	t.Parallel()
-	data, err := fromJSON("", []byte("3.141592653589793"), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got float32
-	if err := Decode(data, &got, true, func() bool { return true }); err != nil || got != math.Pi {
-		t.Errorf("got %v, %v", got, err)
-	}
-}
-
 func BenchmarkDecode(b *testing.B) {
 	type plain struct {
 		Name string
@@ -163,7 +151,7 @@ func BenchmarkDecode(b *testing.B) {
 			b.Run(name+"/"+format, func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
-					if err := Decode(data, reflect.New(reflect.TypeOf(v)).Interface(), true, nil); err != nil {
+					if err := Decode(data, reflect.New(reflect.TypeOf(v)).Interface(), true); err != nil {
 						b.Fatal(err)
 					}
 				}
@@ -184,7 +172,7 @@ func FuzzListCounter_agreesWithTheCheck(f *testing.F) {
 	f.Add(`{"Other":"\\","Names":{"":[["a"]]}}`)
 	p := planOf(reflect.TypeFor[shape]())
 	f.Fuzz(func(t *testing.T, text string) {
-		data, err := fromJSON("", []byte(text), true)
+		data, err := fromJSON([]byte(text), true)
 		if err != nil || json.Unmarshal([]byte(text), new(shape)) != nil || jsonMayNotFit(JSON(text), p) {
 			return
 		}

@@ -9,15 +9,14 @@ import (
 	"strconv"
 )
 
-// fromJSON returns prefix followed by text in CBOR. A number becomes an integer if it is written as one and fits
+// fromJSON returns text in CBOR. A number becomes an integer if it is written as one and fits
 // into 64 bits, and otherwise a float64. With keepsDigits, numbers stay embedded JSON.
-func fromJSON(prefix string, text []byte, keepsDigits bool) ([]byte, error) {
+func fromJSON(text []byte, keepsDigits bool) ([]byte, error) {
 	if !json.Valid(text) {
 		_, err := ParseJSON(text)
 		return nil, err
 	}
 	return convert(func(out *output) error {
-		out.write([]byte(prefix))
 		for rest := text; len(rest) > 0; {
 			size, err := writeToken(out, rest, keepsDigits)
 			if err != nil {

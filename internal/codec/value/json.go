@@ -105,7 +105,7 @@ func (j JSON) decode(into any, modes *decodeModes) (err error) {
 			return err
 		}
 	}
-	data, err := fromJSON("", j, true)
+	data, err := fromJSON(j, true)
 	if err == nil && p.has(cborForm) {
 		d := decoder{reader: reader{data}, modes: modes, fromJSON: true}
 		err = d.value(v, p)

@@ -12,12 +12,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/codec/value"
 )
 
-func isToday() bool { return false }
-
 // arrives returns the value that an endpoint with the argument type T receives.
 func arrives[T any](t *testing.T, data []byte) (v T, err error) {
 	t.Helper()
-	err = value.Decode(data, &v, true, isToday)
+	err = value.Decode(data, &v, true)
 	return v, err
 }
 
@@ -44,11 +42,8 @@ func TestParseJSON_saysWhatIsWrong(t *testing.T) {
 // JSON is not converted between a sender and a reader of JSON.
 func TestJSON_staysJSON(t *testing.T) {
 	for _, text := range []string{`{"b":1.0,"a":[1e3,18446744073709551617,0.10,1e999]}`, `"\u00e9<"`, `null`} {
-		data, err := parse(t, text).Encode(false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, err := value.DecodeJSON(data, isToday); string(got) != text || err != nil {
+		data := parse(t, text).Encode()
+		if got, err := value.DecodeJSON(data); string(got) != text || err != nil {
 			t.Errorf("%s became %s, %v", text, got, err)
 		}
 	}
@@ -67,10 +62,7 @@ type order struct {
 // encoding/json encodes them.
 func TestJSON_ofTypedEndpoints(t *testing.T) {
 	const text = `{"id":7,"at":"2026-01-02T03:04:05.6+01:00","raw":"aGk=","sizes":{"1":"<one>"},"extra":{"n":[3,-3,3.5,36893488147419103232]},"ratio":0.1}`
-	data, err := parse(t, text).Encode(false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := parse(t, text).Encode()
 	got, err := arrives[order](t, data)
 	want := order{
 		ID: 7, At: time.Date(2026, 1, 2, 3, 4, 5, 6e8, time.FixedZone("", 3600)), Raw: []byte("hi"), Sizes: map[int]string{1: "<one>"},
@@ -87,7 +79,7 @@ func TestJSON_ofTypedEndpoints(t *testing.T) {
 	if data, err = value.Encode(want); err != nil {
 		t.Fatal(err)
 	}
-	back, err := value.DecodeJSON(data, isToday)
+	back, err := value.DecodeJSON(data)
 	if want := strings.Replace(text, `{"n":[3,-3,3.5,36893488147419103232]}`, "36893488147419103232", 1); string(back) != want || err != nil {
 		t.Errorf("got  %s, %v\nwant %s", back, err, want)
 	}
@@ -97,10 +89,7 @@ func TestJSON_mistakesOfCallersAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"id":"x"}`: "id", `{"ID2":1}`: "ID2", `{"raw":"%"}`: "base64", `{"extra":1e999}`: "out of range", `[]`: "array",
 	} {
-		data, err := parse(t, text).Encode(false)
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := parse(t, text).Encode()
 		if got, err := arrives[order](t, data); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s became %+v, %v, want an error with %q", text, got, err, want)
 		}
@@ -113,16 +102,11 @@ func TestJSON_tagsForCBOR(t *testing.T) {
 		Size int    `cbor:"size_in_bytes"`
 		Key  string `cbor:"-"`
 	}
-	data, err := parse(t, `{"size_in_bytes":3}`).Encode(false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := parse(t, `{"size_in_bytes":3}`).Encode()
 	if got, err := arrives[tagged](t, data); got.Size != 3 || err != nil {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if data, err = parse(t, `{"Key":"x"}`).Encode(false); err != nil {
-		t.Fatal(err)
-	}
+	data = parse(t, `{"Key":"x"}`).Encode()
 	if got, err := arrives[tagged](t, data); err == nil {
 		t.Errorf("a field that does not travel was set: %+v", got)
 	}
@@ -134,7 +118,7 @@ func TestDecodeJSON_refusesWhatJSONCannotHold(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := value.DecodeJSON(data, isToday); err == nil {
+		if got, err := value.DecodeJSON(data); err == nil {
 			t.Errorf("%v became %s, want an error", v, got)
 		}
 	}
@@ -162,28 +146,19 @@ func TestPayload_bytesAreNoValues(t *testing.T) {
 	if got, err := value.DecodeRaw(text); err == nil {
 		t.Errorf("text arrives as the bytes %q", got)
 	}
-	if got, err := value.DecodeJSON(value.EncodeRaw([]byte("hi")), isToday); string(got) != `"aGk="` || err != nil {
+	if got, err := value.DecodeJSON(value.EncodeRaw([]byte("hi"))); string(got) != `"aGk="` || err != nil {
 		t.Errorf("in JSON, bytes are %s, %v", got, err)
 	}
 }
 
-// Nodes of earlier releases do not mark values, and cannot read JSON.
-func TestPayload_earlierReleases(t *testing.T) {
-	isOld := func() bool { return true }
+// Only raw bytes have no mark, even if they happen to be valid CBOR.
+func TestPayload_withoutAMarkIsNoValue(t *testing.T) {
 	bare, err := value.Marshal(order{ID: 7})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got order
-	if err := value.Decode(bare, &got, true, isOld); got.ID != 7 || err != nil {
-		t.Errorf("theirs arrives as %+v, %v", got, err)
-	}
-	data, err := parse(t, `{"id":7,"extra":[1]}`).Encode(true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := value.Unmarshal(data, &got); got.ID != 7 || err != nil { // This is how they decode.
-		t.Errorf("ours arrives as %+v, %v", got, err)
+	if got, err := arrives[order](t, bare); err == nil {
+		t.Errorf("bytes arrive as %+v", got)
 	}
 }
 
@@ -198,7 +173,7 @@ func FuzzDecodeJSON(f *testing.F) {
 	}
 	f.Add([]byte("\xbf\x61a\x9f\xf9\x3c\x00\x7f\x61b\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		j, err := value.DecodeJSON(data, func() bool { return true })
+		j, err := value.DecodeJSON(append([]byte(value.Mark), data...))
 		if err != nil {
 			return
 		}
@@ -230,10 +205,7 @@ type base struct{ Meta any }
 
 // Numbers in an embedded struct are numbers, too.
 func TestJSON_embeddedStruct(t *testing.T) {
-	data, err := parse(t, `{"Meta":[3]}`).Encode(false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := parse(t, `{"Meta":[3]}`).Encode()
 	if got, err := arrives[struct{ base }](t, data); err != nil || !reflect.DeepEqual(got.Meta, []any{uint64(3)}) {
 		t.Errorf("%#v, %v", got, err)
 	}

@@ -174,7 +174,7 @@ func TestValue_arrivesEqual(t *testing.T) {
 			t.Errorf("a %T looks like JSON, so its reader would answer in JSON", want)
 		}
 		if err == nil {
-			err = value.Decode(data, got, true, isToday)
+			err = value.Decode(data, got, true)
 		}
 		if diff := differs(want, got); diff != "" || err != nil {
 			t.Errorf("a %T: %v (-sent +got):\n%s", want, err, diff)
@@ -277,7 +277,7 @@ func asJSON(v any) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := value.DecodeJSON(data, isToday)
+	text, err := value.DecodeJSON(data)
 	return string(text), err
 }
 
@@ -304,7 +304,7 @@ func TestEncodeJSON_isWhatEncodingJSONWrites(t *testing.T) {
 		}
 		if data, err := value.EncodeAs(v, reflect.TypeOf(v), value.Argument); err != nil {
 			t.Errorf("a %T cannot be an argument: %v", v, err)
-		} else if converted, _ := value.DecodeJSON(data, isToday); !value.HasJSONForm(data) && !bytes.Equal(converted, must(json.Marshal(v))) {
+		} else if converted, _ := value.DecodeJSON(data); !value.HasJSONForm(data) && !bytes.Equal(converted, must(json.Marshal(v))) {
 			t.Errorf("a worker would get a %T as %s", v, converted)
 		}
 	}
@@ -331,7 +331,7 @@ func TestJSON_whereEncodingJSONWouldLoseData(t *testing.T) {
 		}
 	}
 	v.Key = ""
-	if got, err := arrives[renamed](t, must(value.JSON(text).Encode(false))); err != nil || differs(v, got) != "" {
+	if got, err := arrives[renamed](t, value.JSON(text).Encode()); err != nil || differs(v, got) != "" {
 		t.Errorf("%v\n%s", err, differs(v, got))
 	}
 	loop := &tree{}
@@ -364,10 +364,12 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, which uint8, isJSON bool, data []byte) {
 		typ := types[int(which)%len(types)]
 		if isJSON {
-			data = must(value.JSON(data).Encode(false))
+			data = value.JSON(data).Encode()
+		} else {
+			data = append([]byte(value.Mark), data...)
 		}
 		v := reflect.New(typ)
-		err := value.Decode(data, v.Interface(), which >= 128, func() bool { return true })
+		err := value.Decode(data, v.Interface(), which >= 128)
 		if err != nil {
 			// A promoted method panics on nil.
 			if strings.Contains(err.Error(), "runtime error") && (typ.Kind() != reflect.Struct || !typ.Field(0).Anonymous) {
@@ -377,7 +379,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		// A url.URL can write text that it refuses to read.
 		if data, err = value.Encode(v.Interface()); err == nil && !strings.Contains(typ.String(), "url.URL") {
-			if err := value.Decode(data, reflect.New(typ).Interface(), true, isToday); err != nil {
+			if err := value.Decode(data, reflect.New(typ).Interface(), true); err != nil {
 				t.Fatalf("a %v was sent as %x, and cannot be read: %v", typ, data, err)
 			}
 		}

@@ -36,7 +36,7 @@ func TestJSON_keepsFloatsAndIntegersApart(t *testing.T) {
 			var got cborNamed
 			payload, err := encode(v)
 			if err == nil {
-				payload, err = value.DecodeJSON(payload, isToday)
+				payload, err = value.DecodeJSON(payload)
 			}
 			if err == nil {
 				err = value.DecodeStored(payload, &got)
@@ -67,7 +67,7 @@ func TestJSON_errorsNameTheField(t *testing.T) {
 	t.Parallel()
 	_, notANumber := value.EncodeJSON(struct{ Prices []float64 }{[]float64{1, math.NaN()}})
 	payload, _ := value.Encode(map[string][]float64{"ratios": {1, math.Inf(1)}})
-	_, infinite := value.DecodeJSON(payload, isToday)
+	_, infinite := value.DecodeJSON(payload)
 	for want, err := range map[string]error{
 		"ratios[1] is +Inf: send null":               infinite,
 		"Prices[1] has no form in JSON":              notANumber,

@@ -40,7 +40,7 @@ type field struct {
 }
 
 // An extra is a kind of field that package cbor would lose. Such a field is sent only if it has data, so that
-// other values keep the form that earlier releases read.
+// other values keep the form that package cbor writes and reads fast.
 type extra uint8
 
 const (

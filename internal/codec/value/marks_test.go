@@ -31,14 +31,8 @@ func TestJSON_markedNumbersReachGoAsIntegers(t *testing.T) {
 		Flops float64
 		Extra any
 	}
-	for _, isOld := range []bool{false, true} {
-		data, err := parse(t, `{"NS":1798365133000000000E0,"Flops":12800000000000000E0,"Extra":-10000000000000000E0}`).Encode(isOld)
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := arrives[event](t, data)
-		if want := (event{1798365133e9, 1.28e16, int64(-1e16)}); !reflect.DeepEqual(got, want) || err != nil {
-			t.Errorf("with isOld %v, got %+v, %v, want %+v", isOld, got, err, want)
-		}
+	got, err := arrives[event](t, parse(t, `{"NS":1798365133000000000E0,"Flops":12800000000000000E0,"Extra":-10000000000000000E0}`).Encode())
+	if want := (event{1798365133e9, 1.28e16, int64(-1e16)}); !reflect.DeepEqual(got, want) || err != nil {
+		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 }

@@ -29,8 +29,8 @@ func TestJSON_conversionsNeedLittleMemory(t *testing.T) {
 		fmt.Fprintf(&keys, `"%d":0,`, i)
 	}
 	for name, c := range map[string]struct {
-		text          string
-		toOld, toJSON float64 // For a node that reads and writes only CBOR.
+		text           string
+		toCBOR, toJSON float64
 	}{
 		"zeros": {list("0"), 2, 2}, "fractions": {list("0.5"), 3.5, 2}, "arrays": {list("[]"), 2, 2}, "objects": {list("{}"), 2, 2},
 		"words": {list(`"a"`), 2, 2}, "string": {`"` + strings.Repeat("é", size/2) + `"`, 2, 2},
@@ -48,16 +48,17 @@ func TestJSON_conversionsNeedLittleMemory(t *testing.T) {
 		}
 		// Under the race detector, a buffer grows by way of a copy.
 		j := value.JSON(step("ParseJSON", 2.2, func() ([]byte, error) { return value.ParseJSON(text) }))
-		data := step("Encode", 1.1, func() ([]byte, error) { return j.Encode(false) })
-		step("DecodeJSON", 2.2, func() ([]byte, error) { return value.DecodeJSON(data, isToday) })
-		data = step("Encode as CBOR", c.toOld, func() ([]byte, error) { return j.Encode(true) })
-		if back := step("DecodeJSON of CBOR", c.toJSON, func() ([]byte, error) { return value.DecodeJSON(data, isToday) }); string(back) != c.text {
+		data := step("Encode", 1.1, func() ([]byte, error) { return j.Encode(), nil })
+		step("DecodeJSON", 2.2, func() ([]byte, error) { return value.DecodeJSON(data) })
+		data = step("Encode as CBOR", c.toCBOR, func() ([]byte, error) { return j.CBOR() })
+		data = append([]byte(value.Mark), data...)
+		if back := step("DecodeJSON of CBOR", c.toJSON, func() ([]byte, error) { return value.DecodeJSON(data) }); string(back) != c.text {
 			t.Errorf("%s came back as %.40s", name, back)
 		}
 	}
 }
 
-// JSON means the same after it has been CBOR, as it is for nodes of the first release.
+// JSON means the same after it has been CBOR.
 func FuzzJSON_byWayOfCBOR(f *testing.F) {
 	f.Add(` {"a" : [1,-2,0.5,1e30,18446744073709551616,true,false,null], "\u00e9\n\\":{"":"\ud83d\ude00\u2028\"\b"}}`)
 	f.Fuzz(func(t *testing.T, text string) {
@@ -65,11 +66,11 @@ func FuzzJSON_byWayOfCBOR(f *testing.F) {
 		if _, err := value.ParseJSON([]byte(text)); err != nil || json.Unmarshal([]byte(text), &want) != nil {
 			return
 		}
-		data, err := value.JSON(text).Encode(true)
+		data, err := value.JSON(text).CBOR()
 		if err != nil {
 			t.Fatal(err)
 		}
-		back, err := value.DecodeJSON(data, isToday)
+		back, err := value.DecodeJSON(append([]byte(value.Mark), data...))
 		if err != nil && strings.Contains(err.Error(), "two keys") {
 			return
 		}

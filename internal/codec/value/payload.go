@@ -20,7 +20,6 @@ import (
 //
 // The mark distinguishes the others from the first. It is the self-described CBOR tag, which decoders
 // skip. Its encoding is longer than necessary, so that no ordinary file begins with it.
-// Nodes of earlier releases do not write it, so their payloads may be raw or CBOR, and they cannot read JSON.
 const mark = "\xda\x00\x00\xd9\xf7" // Tag 55799, in five bytes instead of three.
 
 // The JSON of a Go value is not always its converted CBOR: a UUID is text in one and bytes in the other. So a side
@@ -61,7 +60,7 @@ func IsByteSlice(t reflect.Type) bool {
 var Nothing = []byte(mark + "\xa0")
 
 // IsNothing reports whether data is the payload of an empty struct.
-func IsNothing(data []byte) bool { return string(data) == mark+"\xa0" || string(data) == "\xa0" }
+func IsNothing(data []byte) bool { return string(data) == mark+"\xa0" }
 
 // A Role is the part that a value plays in a call.
 type Role uint8
@@ -91,7 +90,7 @@ func EncodeJSON(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return text.Encode(false)
+	return text.Encode(), nil
 }
 
 // encodeLongText returns the JSON payload of text, which must be valid UTF-8. It encodes the text in pieces, because
@@ -125,15 +124,11 @@ func EncodeRaw(data []byte) []byte {
 	return appendBytes([]byte(mark), data)
 }
 
-// Encode returns the payload of j. If isOld is set, the reader is a node of an earlier release, and the payload is
-// CBOR.
-func (j JSON) Encode(isOld bool) ([]byte, error) {
+// Encode returns the payload of j.
+func (j JSON) Encode() []byte {
 	j = j.OrNull()
-	if isOld {
-		return fromJSON(mark, j.Unmarked(), false)
-	}
 	b := make([]byte, 0, PayloadSize(len(j)))
-	return appendBytes(append(append(b, mark...), tagEmbedded...), j), nil
+	return appendBytes(append(append(b, mark...), tagEmbedded...), j)
 }
 
 // longBytes is the first byte of a CBOR byte string whose length takes eight bytes.
@@ -151,23 +146,22 @@ func appendBytes(b, data []byte) []byte {
 var errUntyped = errors.New("bytes have arrived: both sides must declare the same type")
 
 // Decode decodes a payload into the value that into points to. If isStrict is set, an unknown struct field is an error,
-// unless it is zero. isOld reports whether data is from a node of an earlier release, and is called only if that matters.
-func Decode(data []byte, into any, isStrict bool, isOld func() bool) error {
+// unless it is zero.
+func Decode(data []byte, into any, isStrict bool) error {
 	modes := lenient
 	if isStrict {
 		modes = strict
 	}
 	text, isJSON, err := jsonIn(data)
-	isUnmarked := !bytes.HasPrefix(data, []byte(mark))
 	switch {
 	case err != nil:
 		return err
 	case isJSON:
 		return text.decode(into, modes)
-	case isUnmarked && !isOld():
+	case !bytes.HasPrefix(data, []byte(mark)):
 		return errUntyped
 	}
-	return modes.decode(data, into, isUnmarked) // Nodes that write no mark send the numbers of JSON as CBOR.
+	return modes.decode(data, into)
 }
 
 // DecodeRaw returns the []byte whose payload is data.
@@ -191,14 +185,14 @@ func decodeMarked(data []byte) (raw []byte, err error) {
 			return raw, nil
 		}
 	}
-	if err := Decode(data, &raw, true, nil); err != nil {
+	if err := Decode(data, &raw, true); err != nil {
 		return nil, fmt.Errorf("%w: both sides must declare the same type, and JSON has bytes as base64", err)
 	}
 	return raw, nil
 }
 
-// DecodeJSON returns the value of a payload as JSON. isOld is as in [Decode].
-func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
+// DecodeJSON returns the value of a payload as JSON.
+func DecodeJSON(data []byte) (JSON, error) {
 	text, isJSON, err := jsonIn(data)
 	switch {
 	case err != nil:
@@ -207,7 +201,7 @@ func DecodeJSON(data []byte, isOld func() bool) (JSON, error) {
 		return TakeJSON(bytes.Clone(text))
 	case isJSON:
 		return TakeJSON(text)
-	case !bytes.HasPrefix(data, []byte(mark)) && !isOld():
+	case !bytes.HasPrefix(data, []byte(mark)):
 		return Base64(data), nil
 	}
 	return toJSON(data)

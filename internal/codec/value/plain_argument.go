@@ -17,11 +17,10 @@ func IsPacked(payload []byte) bool {
 // IsPacked reports whether a pool takes the payload of u for the packed arguments of a Python function.
 func (u Undecoded) IsPacked() bool { return IsPacked(u.payload) }
 
-// AsPlain returns a payload with the same value, for which [IsPacked] is false. isOld is as in [Decode]. A reader of
-// such an old release gets the payload unchanged.
-func AsPlain(payload []byte, isOld func() bool) []byte {
+// AsPlain returns a payload with the same value, for which [IsPacked] is false.
+func AsPlain(payload []byte) []byte {
 	switch {
-	case !IsPacked(payload) || isOld():
+	case !IsPacked(payload):
 		return payload
 	case tagged.HasMagic(payload):
 		return appendBytes([]byte(mark), payload)

@@ -10,9 +10,9 @@ import (
 func TestPlainArgumentKeepsItsValue(t *testing.T) {
 	t.Parallel()
 	data := []byte(tagged.Magic + "rest")
-	text, _ := Base64(data).Encode(false)
+	text := Base64(data).Encode()
 	for _, payload := range [][]byte{EncodeRaw(data), text} {
-		plain := AsPlain(payload, func() bool { return false })
+		plain := AsPlain(payload)
 		if !IsPacked(payload) || IsPacked(plain) {
 			t.Errorf("a pool cannot tell %q from %q", plain, payload)
 		}

@@ -31,7 +31,7 @@ func TestEncodeJSON_longText(t *testing.T) {
 		t.Fatal(err)
 	}
 	want, _ := stdJSON(text)
-	if got, err := DecodeJSON(payload, nil); !bytes.Equal(got, want) {
+	if got, err := DecodeJSON(payload); !bytes.Equal(got, want) {
 		t.Errorf("%.80s, %v; want %.80s", got, err, want)
 	}
 }

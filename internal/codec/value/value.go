@@ -142,20 +142,19 @@ func (e *encoder) root(v any, declared reflect.Type) error {
 }
 
 // Unmarshal decodes data into the value that into points to. It ignores unknown struct fields.
-func Unmarshal(data []byte, into any) error { return lenient.decode(data, into, false) }
+func Unmarshal(data []byte, into any) error { return lenient.decode(data, into) }
 
 // UnmarshalStrict decodes data into the value that into points to. An unknown struct field is an error, unless it is zero.
-func UnmarshalStrict(data []byte, into any) error { return strict.decode(data, into, false) }
+func UnmarshalStrict(data []byte, into any) error { return strict.decode(data, into) }
 
-// decode decodes data into the value that into points to, and refuses a value that does not fit. roundsFloats is that
-// of a [fitChecker].
-func (m *decodeModes) decode(data []byte, into any, roundsFloats bool) error {
+// decode decodes data into the value that into points to, and refuses a value that does not fit.
+func (m *decodeModes) decode(data []byte, into any) error {
 	v := reflect.ValueOf(into).Elem()
 	p := planOf(v.Type())
 	if err := m.unmarshal(data, v, p); err != nil || !cborMayNotFit(data, p) {
 		return err
 	}
-	c := fitChecker{reader: reader{data}, roundsFloats: roundsFloats}
+	c := fitChecker{reader: reader{data}}
 	return c.value(p)
 }
 

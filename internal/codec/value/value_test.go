@@ -47,7 +47,6 @@ func newSource(seed uint64, json bool) source {
 
 // By way of a worker or the gateway, values become JSON and come back as JSON.
 func TestJSON_randomTypesArriveEqual(t *testing.T) {
-	isToday := func() bool { return false }
 	for seed := range uint64(3000) {
 		r := newSource(seed, true)
 		typ := randomType(r, 4)
@@ -57,14 +56,12 @@ func TestJSON_randomTypesArriveEqual(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: Encode(%v): %v", seed, typ, err)
 		}
-		text, err := DecodeJSON(data, isToday)
+		text, err := DecodeJSON(data)
 		if err != nil {
 			t.Fatalf("seed %d: DecodeJSON(%v): %v", seed, typ, err)
 		}
-		if data, err = text.Encode(false); err != nil {
-			t.Fatal(err)
-		}
-		if err := Decode(data, got.Interface(), true, isToday); err != nil {
+		data = text.Encode()
+		if err := Decode(data, got.Interface(), true); err != nil {
 			t.Fatalf("seed %d: Decode(%v) of %s: %v", seed, typ, text, err)
 		}
 		if diff := same(want.Elem().Interface(), got.Elem().Interface()); diff != "" {

@@ -140,7 +140,7 @@ func TestJSON_readsTheDurationsThatAreStoredAsNanoseconds(t *testing.T) {
 func TestJSON_ignoresAnUnknownDurationOnlyIfItIsZero(t *testing.T) {
 	t.Parallel()
 	for _, wait := range []time.Duration{0, 1} {
-		err := value.Decode(must(value.EncodeJSON(struct{ Wait time.Duration }{wait})), new(Base), true, nil)
+		err := value.Decode(must(value.EncodeJSON(struct{ Wait time.Duration }{wait})), new(Base), true)
 		if (err == nil) != (wait == 0) {
 			t.Errorf("%v: %v", wait, err)
 		}

@@ -54,7 +54,7 @@ func wantGone(t *testing.T, v any, tag reflect.StructTag, isIgnored bool) {
 	for format, payload := range payloadsOf(withGone(v, tag)) {
 		for _, want := range []any{&plainReader{1, 2}, &renamedReader{1, 2}, &walkedReader{A: 1, Z: 2}} {
 			got := reflect.New(reflect.TypeOf(want).Elem()).Interface()
-			err := value.Decode(payload, got, true, isToday)
+			err := value.Decode(payload, got, true)
 			if isIgnored && (err != nil || !reflect.DeepEqual(got, want)) {
 				t.Errorf("%#v in %s: got %#v, %v", v, format, got, err)
 			}
@@ -151,14 +151,14 @@ func TestDecode_ignoresZeroFieldsAtEachDepth(t *testing.T) {
 	type sent struct{ A, Gone, Z int }
 	for format, payload := range payloadsOf(nestOf(sent{1, 0, 2})) {
 		var got nest[plainReader]
-		if err := value.Decode(payload, &got, true, isToday); err != nil || !reflect.DeepEqual(got, nestOf(plainReader{1, 2})) {
+		if err := value.Decode(payload, &got, true); err != nil || !reflect.DeepEqual(got, nestOf(plainReader{1, 2})) {
 			t.Errorf("%s: got %+v, %v", format, got, err)
 		}
 	}
 	last := nestOf(sent{1, 0, 2})
 	last.Map["b"] = &sent{Gone: 1}
 	for format, payload := range payloadsOf(last) {
-		if err := value.Decode(payload, new(nest[plainReader]), true, isToday); err == nil {
+		if err := value.Decode(payload, new(nest[plainReader]), true); err == nil {
 			t.Errorf("%s: a field that is set passes after those that are zero", format)
 		}
 	}
@@ -177,7 +177,7 @@ func TestDecode_checksTheFitBesideAZeroField(t *testing.T) {
 		Pair []int
 	}
 	for format, payload := range payloadsOf(sent{Pair: []int{1}}) {
-		if err := value.Decode(payload, new(struct{ Pair [2]int }), true, isToday); err == nil {
+		if err := value.Decode(payload, new(struct{ Pair [2]int }), true); err == nil {
 			t.Errorf("%s: an array is padded", format)
 		}
 	}
@@ -211,7 +211,7 @@ func TestDecode_readsADeepValueWithZeroFieldsOnlyTwice(t *testing.T) {
 	}
 	for format, payload := range payloadsOf(chain) {
 		decodings = 0
-		if err := value.Decode(payload, new(read), true, isToday); err != nil || decodings > 2*depth {
+		if err := value.Decode(payload, new(read), true); err != nil || decodings > 2*depth {
 			t.Errorf("%s: %d values are decoded %d times, with %v", format, depth, decodings, err)
 		}
 	}
@@ -226,13 +226,13 @@ func FuzzDecode_withUnknownFields(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		var got, want nest[plainReader]
-		if err := value.Decode(payload, &got, true, isToday); err != nil {
+		if err := value.Decode(payload, &got, true); err != nil {
 			if strings.Contains(err.Error(), "runtime error") {
 				t.Fatal(err)
 			}
 			return
 		}
-		err := value.Decode(payload, &want, false, isToday)
+		err := value.Decode(payload, &want, false)
 		got.Keys, want.Keys = nil, nil // They may have a NaN.
 		if err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("%x: got %+v, want %+v", payload, got, want)

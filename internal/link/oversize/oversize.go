@@ -1,14 +1,12 @@
 // Package oversize has what protocols need to know about messages that exceed the broker's max_payload.
 //
 // The buses of package transport carry such requests and answers in pieces. So a protocol need not fit them to the broker.
-// It must still fit what it publishes otherwise, and what it exchanges with release 0.6 outside of package lag.
+// It must still fit what it publishes otherwise.
 package oversize
 
 import (
 	"errors"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/tandem-actors/tandem/fault"
 )
@@ -59,30 +57,3 @@ func Room(reply string, maxPayload int) int {
 	}
 	return maxPayload
 }
-
-// refusalLasts is how long a [Limit] stays low after a refusal.
-const refusalLasts = time.Minute
-
-// A Limit is the size to which a sender fits requests that can do without some of their content. It is [Page], unless
-// the receivers have just refused a request, as those of release 0.6 do. The zero value is ready, and is safe for
-// concurrent use.
-type Limit struct{ lowUntil atomic.Int64 } // In Unix nanoseconds.
-
-// Size returns the limit on a bus with that maxPayload.
-func (l *Limit) Size(maxPayload int) int {
-	if maxPayload >= Page || l.isLow() {
-		return maxPayload
-	}
-	return Page
-}
-
-// Lower takes the result of a request. It reports whether that has lowered the limit, so that a new try may succeed.
-func (l *Limit) Lower(err error) bool {
-	if !IsUnsent(err) || l.isLow() {
-		return false
-	}
-	l.lowUntil.Store(time.Now().Add(refusalLasts).UnixNano())
-	return true
-}
-
-func (l *Limit) isLow() bool { return time.Now().UnixNano() < l.lowUntil.Load() }

@@ -14,7 +14,7 @@ import (
 )
 
 // HostEndpoints are all endpoints of an actor that starts others. The actors of users may have its prefix, too.
-var HostEndpoints = []string{"start", "condition", "entity", "entity-for", "owned-entity", "per-owner"}
+var HostEndpoints = []string{"start", "condition", "entity", "owned-entity", "per-owner"}
 
 // tools is the name of the actors, and of the endpoints, from which gateways learn of MCP tools.
 const tools = "mcp:tools"

@@ -132,7 +132,7 @@ func (m *Manager) workInSlot(r *run, p *cluster.Portal, spec *job.Spec) answer {
 
 // lateJSON converts the result of a Go endpoint, and returns nil if it has no JSON.
 func lateJSON(payload []byte) (_ value.JSON, isBytes bool) {
-	sent := value.Defer(payload, func() bool { return false })
+	sent := value.Defer(payload)
 	converted, err := sent.JSON()
 	if err != nil {
 		return nil, false

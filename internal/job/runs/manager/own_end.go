@@ -44,10 +44,5 @@ func (m *Manager) takeLateResult(r *run, a *answer) {
 
 // storedJSON returns what a run stores if its actor sends result.
 func storedJSON(result value.Data) (value.JSON, error) {
-	isOld := func() bool { return false }
-	sent, err := result.Encode(isOld, isOld)
-	if err != nil {
-		return nil, err
-	}
-	return value.Defer(sent, isOld).JSON()
+	return value.Defer(result.Encode()).JSON()
 }

@@ -36,7 +36,6 @@ const (
 // A tailSaver saves the latest output of open runs in the history, so that it outlasts a crash of this node (R17). It
 // polls, so that short runs cost nothing. The manager's lock guards its fields.
 type tailSaver struct {
-	limit     oversize.Limit // Of one report.
 	m         *Manager
 	wake      chan struct{}
 	isPolling bool
@@ -76,14 +75,13 @@ func (s *tailSaver) saveAll(ctx context.Context) {
 
 // saveRound sends the tails that are due, and waits until they are stored.
 func (s *tailSaver) saveRound(ctx context.Context) error {
-	report, sent := s.nextReport(time.Now(), s.limit.Size(s.m.dispatcher.Bus.MaxPayload()))
+	report, sent := s.nextReport(time.Now(), max(oversize.Page, s.m.dispatcher.Bus.MaxPayload()))
 	if len(sent) == 0 {
 		return nil
 	}
 	ctx, stop := lag.WithTimeout(ctx, tailTimeout)
 	defer stop()
 	if err := s.m.node.Internal(door.Key{}).Journal().SaveTails(ctx, queue.Marshal(report)); err != nil {
-		s.limit.Lower(err)
 		return err
 	}
 	s.m.mu.Lock()
