@@ -83,7 +83,7 @@ func startBroker(t testing.TB) *broker.Broker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := (&journal.Locator{Bus: bus, Known: r.Known}).Serve(); err != nil {
+	if _, err := (&journal.Locator{Bus: bus, Match: r.Match}).Serve(); err != nil {
 		t.Fatal(err)
 	}
 	_, _ = bus.Request(ctx, "nobody", nil) // The first one subscribes to the answers, for good.

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -64,7 +65,7 @@ func TestLongRetry_finishesWhatADeadRequestHasBegun(t *testing.T) {
 	old, next := w.awaitCounts("night", "1 error", as("alice")).Run, identity.New()
 	var spec job.Spec
 	spec.SetKey("alice", "\x00repeat "+old.String(), [][32]byte{sha256.Sum256(old[:])})
-	if _, err := w.far.Internal(door.Key{}).Journal().ClaimKey(t.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: next, Owner: "alice"}); err != nil {
+	if _, err := queue.ClientOf(w.far.Internal(door.Key{}).Journal()).Claim(t.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: next, Owner: "alice", Attempt: identity.New()}); err != nil {
 		t.Fatal(err)
 	}
 	w.expect(200, `"repeated":1`, "POST /v1/batches/night/retry", "", as("alice"))

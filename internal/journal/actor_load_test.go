@@ -31,24 +31,22 @@ func (countedJobs) Load(jobsOf string, _ func(string) bool) map[string]*work.Act
 	return all
 }
 
-func TestAnswerPools_reportsEachJobOnceToRegistrarsOfAnyRelease(t *testing.T) {
+func TestAnswerPools_reportsEachJobOnce(t *testing.T) {
 	t.Parallel()
 	n, counts := NewNode(identity.NodeID{Name: "n", UUID: identity.New()}), countedJobs{"entity:keys": 5, "go": 1}
 	n.Work = counts
 	for range 2 { // As during a reload.
 		actor := identity.ActorID{Name: "kind:keys", UUID: identity.New()}
-		n.AddPoolWork(actor.UUID, func() Pool { return Pool{Actor: actor} }, func(bool) work.Pool { return work.Pool{} })
+		n.AddPool(actor.UUID, func() Pool { return Pool{Actor: actor} }, func(bool) work.Pool { return work.Pool{} })
 	}
 	counts["entity:keys"] = 7
-	for isToday, want := range map[bool]int64{false: 2, true: 7} {
-		var b batch
-		n.answerPools(&question{Actors: isToday}, &b)
-		if first, second := b.PoolWork[0], b.PoolWork[1]; first.Ends[0].Ended != want || len(second.Ends) > 0 {
-			t.Errorf("today %t: the pools report %+v and %+v, want %d jobs", isToday, first, second, want)
-		}
-		if isToday != (b.Actors != nil) || isToday && len(b.Actors.All) != 1 {
-			t.Errorf("today %t: the other names are %+v", isToday, b.Actors)
-		}
+	var b batch
+	n.answerPools(&question{}, &b)
+	if first, second := b.PoolWork[0], b.PoolWork[1]; first.Ends[0].Ended != 7 || len(second.Ends) > 0 {
+		t.Errorf("the pools report %+v and %+v, want 7 jobs", first, second)
+	}
+	if len(b.Actors.All) != 1 {
+		t.Errorf("the other names are %+v", b.Actors)
 	}
 }
 
@@ -60,7 +58,7 @@ func TestAnswerPools_saysWhenNamesAreLeftOutAndKeepsTheOneAskedFor(t *testing.T)
 		counts[strconv.Itoa(i)] = 1
 	}
 	var sent, got batch
-	n.answerPools(&question{Actors: true, JobsOf: "zebra"}, &sent)
+	n.answerPools(&question{JobsOf: "zebra"}, &sent)
 	data, _ := encoder.Marshal(&sent)
 	if err := decoder.Unmarshal(data, &got); err != nil || !got.Actors.IsPartial || got.Actors.All[0].Name != "zebra" {
 		t.Errorf("got %+v, %v", got.Actors, err)

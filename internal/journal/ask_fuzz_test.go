@@ -31,8 +31,8 @@ func (b *handlerBus) Publish(subject, _ string, data []byte) error {
 // fuzzFinder finds more than fits into a message.
 type fuzzFinder struct{}
 
-func (fuzzFinder) Page(RunQuery) RunList { return RunList{Runs: slices.Repeat([]Run{fuzzRun}, 32)} }
-func (fuzzFinder) Holder(Hash) *Claim    { return &Claim{Run: fuzzID} }
+func (fuzzFinder) Page(RunQuery) RunList       { return RunList{Runs: slices.Repeat([]Run{fuzzRun}, 32)} }
+func (fuzzFinder) Holder(Hash) (*Claim, error) { return &Claim{Run: fuzzID}, nil }
 
 func (fuzzFinder) Record(identity.UUID) (*RunRecord, string) {
 	return &RunRecord{Run: fuzzRun, Result: make([]byte, 4096)}, ""
@@ -49,10 +49,9 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 	add(encode(Short(fuzzID)), s.explain(), s.work())
 	add(encode(ownerQuestion{Short(fuzzID), "alice"}), s.explainFor())
 	add(encode(ownerQuestion{ID: Short(fuzzID)}))
-	add(encode(RunQuery{Limit: 3}), s.runs())
-	add(encode(historyQuestion{Runs: &RunQuery{By: "alice"}}), s.history())
-	add(encode(historyQuestion{Record: fuzzID}), s.history())
-	add(encode(historyQuestion{Key: Hash{1}}), s.history())
+	add(encode(HistoryQuestion{Runs: &RunQuery{By: "alice"}}), s.history())
+	add(encode(HistoryQuestion{Record: fuzzID}), s.history())
+	add(encode(HistoryQuestion{Key: Hash{1}}), s.history())
 	add([]byte(Short(fuzzID)), s.locate())
 	add([]byte("alice"), s.owned())
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -78,7 +77,9 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 			return Explain(fuzzEvents(), id)
 		}
 		c := &Collector{cfg: CollectorConfig{Bus: bus}, subjects: s}
-		l := &Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) { return nil, []identity.ActorID{fuzzChild} }}
+		l := &Locator{Bus: bus, Match: func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
+			return nil, []identity.ActorID{fuzzChild}
+		}}
 		defer must.Get(l.Serve())()
 		defer must.Get(c.ServeHistory(fuzzFinder{}))()
 		defer must.Get(c.ServeExplanationsFor(explain))()

@@ -50,7 +50,7 @@ func (r *Run) Inherit(from *Run) {
 	r.Parent, r.Ancestors = from.Parent, from.Ancestors
 	r.After, r.Tick = from.After, from.Tick
 	r.CallerBatch = from.CallerBatch
-	r.Format = cmp.Or(r.Format, from.Format) // A node of release 0.6 reports none.
+	r.Format = cmp.Or(r.Format, from.Format) // An event names none.
 }
 
 // InUTC converts all times of r to UTC. It does not modify what r points to.

@@ -37,15 +37,6 @@ type callReport struct {
 	Dropped uint64       `cbor:"2,keyasint,omitempty"` // How many the node has dropped since its last report.
 }
 
-// A CallKeeper is a [History] that keeps failed calls.
-type CallKeeper interface {
-	// AddCall gets the record of a failed call, possibly twice. source is the same for the calls of one owner and
-	// function. The record may have what its pool keeps out of the history; see [Collector.PublicActors].
-	AddCall(source string, r *RunRecord)
-	// CountDroppedCalls learns that a node has dropped n more records.
-	CountDroppedCalls(n uint64)
-}
-
 // sourceOf returns the owner and the function of a call. All keys of a pool count as one.
 func sourceOf(r *Run) string {
 	return spread.OwnerOf(r.By) + "\n" + actorname.WithoutKey(r.Actor.Name) + "\n" + r.Endpoint
@@ -102,8 +93,8 @@ func (n *Node) encodeCalls(r *callReport, room int) []byte {
 	return n.encode(&batch{Calls: r})
 }
 
-// sendCalls repeats r until a registrar has it, but at most callTries times, because those of earlier releases never
-// answer. Once ctx is done, it sends r without waiting.
+// sendCalls repeats r until a registrar has it, but at most callTries times, so that later calls get their turn.
+// Once ctx is done, it sends r without waiting.
 func (n *Node) sendCalls(ctx context.Context, r *callReport) (err error) {
 	subject := n.subjects.batches(n.id.UUID.String())
 	for range callTries {
@@ -140,24 +131,7 @@ func (r *callReport) check() error {
 	return nil
 }
 
-// receiveCalls passes failed calls to the history, and confirms them at the subject reply. It stays silent if the
-// history keeps no calls.
-func (c *Collector) receiveCalls(r *callReport, reply string) {
-	keeper, ok := c.cfg.History.(CallKeeper)
-	if !ok {
-		return
-	}
-	for _, record := range r.Records {
-		keeper.AddCall(sourceOf(&record.Run), record)
-	}
-	keeper.CountDroppedCalls(r.Dropped)
-	if reply != "" {
-		_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion}) // If it is lost, the node repeats the report.
-	}
-}
-
-// PublicActors asks a node which of its actors let the history keep the arguments, errors and output of their jobs. Nodes of
-// earlier releases name none.
+// PublicActors asks a node which of its actors let the history keep the arguments, errors and output of their jobs.
 func (c *Collector) PublicActors(ctx context.Context, node identity.UUID, actors []identity.ActorID) ([]identity.UUID, error) {
 	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Public: actors})))
 	if err != nil {

@@ -57,7 +57,7 @@ const reasonIdle = "it was idle"
 
 // IsRoutineEnd reports whether e is about an end that nobody has asked for: that of an idle entity, or of an actor
 // without work that has ended itself, or whose node has ended it without a reason. There may be millions of these, so
-// they must not displace cancels. Nodes of release 0.6.0 send one for each idle entity, and later ones only if its end fails.
+// they must not displace cancels. A node sends one for an idle entity only if its end fails.
 func (e *Event) IsRoutineEnd() bool {
 	who, why := e.Asked()
 	isNode := !who.IsZero() && isItself(who, identity.ActorID{Name: who.Node.Name, UUID: who.Node.UUID})

@@ -35,8 +35,7 @@ type CollectorConfig struct {
 	Call time.Duration
 	// Logger gets the number of missed events. If nil, nothing is logged.
 	Logger *slog.Logger
-	// History gets what should last. If nil, the collector remembers the latest runs for a [RunIndex], and leaves the
-	// reports of nodes to other collectors.
+	// History gets what should last. If nil, the collector leaves the reports of nodes to other collectors.
 	History History
 }
 
@@ -73,7 +72,6 @@ type Collector struct {
 	subjects    subjects
 	ring        *Ring[Event]
 	cancels     cancelHistory
-	runs        pastRuns
 	hints       hints.Index
 	unsubscribe func()
 	gaps        chan gap
@@ -194,16 +192,8 @@ func (c *Collector) receive(subject, reply string, data []byte) {
 	if err := decoder.Unmarshal(data, &b); err != nil || b.check(c.subjects.sender(subject)) != nil {
 		return // Only a faulty node sends an invalid batch.
 	}
-	if b.Report != nil {
-		c.receiveReport(b.Node, b.Report, reply)
-		return
-	}
-	if b.Tails != nil {
-		c.receiveTails(&b, reply)
-		return
-	}
-	if b.Calls != nil {
-		c.receiveCalls(b.Calls, reply)
+	if b.Report != nil || b.Tails != nil || b.Calls != nil {
+		c.keep(&b, reply)
 		return
 	}
 	last := c.advance(&b)

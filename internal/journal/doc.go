@@ -11,13 +11,13 @@
 // publishes only some of them.
 //
 // Registrars search the nodes on behalf of one node: for the work that has a given id or owner
-// ([Locator]). A [RunIndex] finds runs in the same way, for programs that keep no history.
+// ([Locator]).
 //
 // For a whole id, the search tries the nodes that events point to before it asks all (internal/hints).
 //
 // A node reports the [RunRecord] of each run until a registrar has stored it ([Node.Report]). A collector passes
-// these reports, and the events of cancels, to its [History]. Nodes ask that history for runs ([Node.FindRuns]), and
-// claim keys at a majority of registrars ([Claim]). They also leave cancels there for nodes that do not answer
+// these reports, and the events of cancels, to its [History]. Nodes ask that history for runs ([Node.FindRuns]).
+// They also leave cancels there for nodes that do not answer
 // ([KeptCancel]), and get their own with each [Receipt].
 //
 // The node runs [Node.Publish] on a goroutine of its own. A collector has one goroutine that asks nodes

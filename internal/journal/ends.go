@@ -40,7 +40,7 @@ func (n *Node) PassEnds(ctx context.Context, ends ...Run) {
 		return
 	}
 	// The store may be well, and this node about to replace its connection to a frozen broker.
-	if _, err := n.askHistory(ctx, historyQuestion{}); err == nil && n.sendEnds(letters) {
+	if _, err := n.askHistory(ctx, HistoryQuestion{}); err == nil && n.sendEnds(letters) {
 		return
 	}
 	if ctx.Err() == nil {

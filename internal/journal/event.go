@@ -58,13 +58,6 @@ const (
 	ProcessStep Kind = "process_step"
 )
 
-// Kinds lists all kinds.
-var Kinds = []Kind{
-	ActorRegistered, ActorCanceled, ActorGone, ContextOpened, ContextEnded, ContextAbandoned,
-	CancelRequested, CancelReached, CancelAnswered, CancelAbsorbed, NodeDraining, Overrun, LinkLost, ProcessStep,
-	RunStarted, RunEnded,
-}
-
 // A TraceID identifies a trace. Its text is 32 hex digits.
 type TraceID [16]byte
 

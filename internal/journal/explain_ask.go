@@ -20,7 +20,7 @@ type explainAnswer struct {
 	Explanation []byte `cbor:"1,keyasint,omitempty"` // JSON, or nothing after a failure.
 	Failure     string `cbor:"2,keyasint,omitempty"`
 	IsAmbiguous bool   `cbor:"3,keyasint,omitempty"`
-	// Registrars of earlier releases send neither of these.
+
 	Matches     []string `cbor:"4,keyasint,omitempty"` // The first of an [AmbiguousError].
 	IsUncertain bool     `cbor:"5,keyasint,omitempty"` // The id is unknown, but may exist.
 }
@@ -86,16 +86,14 @@ func encodeExplanation(x *Explanation, err error) []byte {
 
 // Explain asks a registrar who has stopped what has that id; see the function [Explain]. The error matches
 // [fault.ErrNotFound] if nothing is known of id, [fault.ErrMisuse] if it is no id or several things have it, and
-// [fault.ErrUnreachable] if no registrar answers. If none offers explanations, as with some earlier releases, it also
-// matches [errors.ErrUnsupported]. If the registrar knows nothing of id but may lack it, the error matches both
-// ErrNotFound and ErrUnreachable. If the registrar says what has the id, the error wraps an [*AmbiguousError].
+// [fault.ErrUnreachable] if no registrar answers. If the registrar knows nothing of id but may lack it, the error matches
+// both ErrNotFound and ErrUnreachable. If the registrar says what has the id, the error wraps an [*AmbiguousError].
 func (n *Node) Explain(ctx context.Context, id string) (*Explanation, error) {
 	return n.explain(ctx, id, n.subjects.explain(), id)
 }
 
 // ExplainFor asks a registrar who stopped what has that id (see [Node.Explain]), for an owner who may see only their
-// own work. The ids of other work are unknown. The error matches [errors.ErrUnsupported] if all registrars are of
-// earlier releases.
+// own work. The ids of other work are unknown.
 func (n *Node) ExplainFor(ctx context.Context, id, owner string) (*Explanation, error) {
 	return n.explain(ctx, id, n.subjects.explainFor(), ownerQuestion{id, owner})
 }
@@ -110,9 +108,6 @@ func (n *Node) explain(ctx context.Context, id, subject string, question any) (*
 	switch err := n.askAndRetry(ctx, subject, question, &a); {
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case isUnserved(err):
-		text := "no registrar answers that explains ids to nodes; those of earlier releases do not: " + err.Error()
-		return nil, &answerError{text, errors.Join(fault.ErrUnreachable, errors.ErrUnsupported)}
 	case err != nil:
 		return nil, &answerError{"no registrar has explained the id: " + err.Error(), fault.ErrUnreachable}
 	case a.IsAmbiguous && len(a.Matches) > 0:

@@ -50,6 +50,9 @@ type fuzzKeeper struct{}
 
 func (fuzzKeeper) Runs() []Run                      { return []Run{fuzzRun} }
 func (fuzzKeeper) Output(identity.UUID, int) []byte { return []byte("output") }
+func (fuzzKeeper) RunsWith([]identity.UUID) []Run   { return []Run{fuzzRun} }
+func (fuzzKeeper) TakeCancels([]KeptCancel)         {}
+func (fuzzKeeper) TakesQueued() bool                { return false }
 
 // mustShow fails if the HTTP API could not write v.
 func mustShow(t *testing.T, v any) {
@@ -93,8 +96,7 @@ func FuzzBatch(f *testing.F) {
 				}
 			}
 		}
-		q := RunQuery{Limit: 10}
-		mustShow(t, []any{b.Events, b.Pools, b.targets(Short(fuzzID)), c.Cancels(), q.merge(c.runs.find(&q), []*batch{b}, nil, ""), c.runs.find(&q)})
+		mustShow(t, []any{b.Events, b.Pools, b.targets(), c.Cancels(), b.Runs})
 	})
 }
 
@@ -135,12 +137,14 @@ func FuzzQuestionsAndAnswers(f *testing.F) {
 			mustShow(t, found)
 		}
 		if q := (RunQuery{}); decoder.Unmarshal(data, &q) == nil {
-			if page := q.merge([]Run{fuzzRun}, nil, nil, ""); len(page.Runs) > max(q.Limit, 0) {
+			if page := q.Page([]Run{fuzzRun}); len(page.Runs) > max(q.Limit, 0) {
 				t.Fatalf("%d runs for a limit of %d", len(page.Runs), q.Limit)
 			}
 		}
 		if IsID(string(data)) {
-			l := Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) { return nil, []identity.ActorID{fuzzChild} }}
+			l := Locator{Bus: bus, Match: func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
+				return nil, []identity.ActorID{fuzzChild}
+			}}
 			must.Get(encoder.Marshal(l.find(string(data))))
 		}
 		var id, again TraceID
@@ -148,4 +152,11 @@ func FuzzQuestionsAndAnswers(f *testing.F) {
 			t.Fatalf("trace id %q does not survive as %v", data, id)
 		}
 	})
+}
+
+// Kinds lists all kinds.
+var Kinds = []Kind{
+	ActorRegistered, ActorCanceled, ActorGone, ContextOpened, ContextEnded, ContextAbandoned,
+	CancelRequested, CancelReached, CancelAnswered, CancelAbsorbed, NodeDraining, Overrun, LinkLost, ProcessStep,
+	RunStarted, RunEnded,
 }

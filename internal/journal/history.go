@@ -15,19 +15,27 @@ import (
 	"github.com/tandem-actors/tandem/internal/link/hedge"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/link/oversize"
-	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
 
-// A History keeps runs and cancels for a [Collector], beyond the life of their nodes. Its methods must not block.
+// A History keeps runs and cancels for a [Collector], beyond the life of their nodes. Only StandIn may block.
 type History interface {
 	// AddEvent gets each event that is about a cancel, or about the end of a process.
 	AddEvent(e *Event)
-	// AddRun gets what an event says about a run. Nodes of earlier releases report no more than that.
+	// AddRun gets what an event says about a run.
 	AddRun(r Run)
 	// AddReport gets a report of node, and calls confirm once it has stored the report.
 	AddReport(node identity.NodeID, r *Report, confirm func())
-	// Vote calls send with the vote for c, unless the history cannot vote now.
-	Vote(c Claim, send func(Vote))
+	// GiveReceipt gets a report that asks for a receipt. It calls send, unless the history cannot give one now.
+	GiveReceipt(node identity.NodeID, r *Report, send func(Receipt))
+	// AddTails gets the last output of the runs of node, and calls confirm once that is stored.
+	AddTails(node identity.NodeID, report []byte, confirm func())
+	// AddCall gets the record of a failed call, possibly twice. source is the same for the calls of one owner and
+	// function. The record may have what its pool keeps out of the history; see [Collector.PublicActors].
+	AddCall(source string, r *RunRecord)
+	// CountDroppedCalls learns that a node has dropped n more records.
+	CountDroppedCalls(n uint64)
+	// StandIn puts a request on a node for the queued runs with an id or an owner, so that a [Locator] finds them.
+	StandIn(id, owner string) error
 }
 
 // A Finder answers the questions of nodes about the history. Each answer takes two seconds at most.
@@ -37,16 +45,13 @@ type Finder interface {
 	// Record returns the record of a run, or nil and why it may exist nevertheless.
 	Record(id identity.UUID) (r *RunRecord, uncertainty string)
 	// Holder returns a claim of key, or nil.
-	Holder(key Hash) *Claim
+	Holder(key Hash) (*Claim, error)
 }
 
 // remember passes on what should last of e.
 func (c *Collector) remember(e *Event) {
 	h := c.cfg.History
 	if h == nil {
-		if e.isOfRun() {
-			c.runs.put(e.run())
-		}
 		return
 	}
 	if e.isOfRun() {
@@ -58,68 +63,68 @@ func (c *Collector) remember(e *Event) {
 	}
 }
 
-// receiveReport passes a report of node to the history, and sends the answer when there is one. The node repeats a
-// report whose answer is lost.
-func (c *Collector) receiveReport(node identity.NodeID, r *Report, reply string) {
+// keep passes the report, the tails or the failed calls in b to the history, and answers on the subject reply once that
+// has them. The node repeats a batch whose answer is lost.
+func (c *Collector) keep(b *batch, reply string) {
 	h := c.cfg.History
-	if h == nil { // Without a history, the collector keeps only the ends of runs.
-		if len(r.Ends) > 0 && reply != "" {
-			for _, end := range r.Ends {
-				c.runs.put(end)
-			}
-			_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion})
-		}
+	if h == nil {
 		return
 	}
-	giver, givesReceipts := h.(ReceiptGiver)
+	confirm := func() {
+		if reply != "" {
+			_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion})
+		}
+	}
 	switch {
-	case r.Receipt && givesReceipts && reply != "":
-		giver.GiveReceipt(node, r, func(receipt Receipt) {
+	case b.Tails != nil:
+		h.AddTails(b.Node, b.Tails, confirm)
+	case b.Calls != nil:
+		for _, record := range b.Calls.Records {
+			h.AddCall(sourceOf(&record.Run), record)
+		}
+		h.CountDroppedCalls(b.Calls.Dropped)
+		confirm()
+	case b.Report.Receipt && reply != "":
+		h.GiveReceipt(b.Node, b.Report, func(receipt Receipt) {
 			// A receipt needs all cancels. If they do not fit, the node repeats its report until DeliverCancels has sent them.
 			data := must.Get(encoder.Marshal(receipt))
 			if len(data) <= oversize.Room(reply, c.cfg.Bus.MaxPayload()) {
 				_ = c.cfg.Bus.Publish(reply, "", data)
 			}
 		})
-	case r.Claim != nil:
-		h.Vote(*r.Claim, func(v Vote) { _ = c.cfg.Bus.Publish(c.subjects.votes(node.UUID), "", must.Get(encoder.Marshal(v))) })
 	default:
-		h.AddReport(node, r, func() {
-			if reply != "" {
-				_ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion})
-			}
-		})
-	}
-}
-
-// receiveTails passes the latest output of a node's runs to the history, which confirms it at the subject reply.
-func (c *Collector) receiveTails(b *batch, reply string) {
-	if h, ok := c.cfg.History.(work.TailKeeper); ok && reply != "" {
-		h.AddTails(b.Node, b.Tails, func() { _ = c.cfg.Bus.Publish(reply, "", []byte{wireVersion}) })
+		h.AddReport(b.Node, b.Report, confirm)
 	}
 }
 
 // NodeRuns is what a node says about its runs.
 type NodeRuns struct {
 	RunList
-	Keeps    bool   // The node can keep runs.
-	Reports  bool   // It sends their records by itself, unlike nodes of earlier releases.
-	RingAddr string // See [Report].
-	// Confirms says that it takes kept cancels, and calls [Node.Confirm] for each run that moves or is part of a batch.
-	Confirms bool
-	Takes    bool // See [Report].
+	Keeps bool // The node can keep runs.
+	Takes bool // See [Report].
 }
 
 // RunsOf asks a node for the first runs that q selects. With ids, the answer may leave out all others.
 func (c *Collector) RunsOf(ctx context.Context, node identity.UUID, q RunQuery, ids []identity.UUID) (NodeRuns, error) {
-	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Runs: &q, IDs: ids, Queued: true})))
+	b, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Runs: &q, IDs: ids})))
 	switch {
 	case err != nil:
 		return NodeRuns{}, fmt.Errorf("ask node %v for its runs: %w", node, err)
 	case b.Runs == nil:
-		return NodeRuns{Reports: b.Reports}, nil
+		return NodeRuns{}, nil
 	}
-	return NodeRuns{*b.Runs, true, b.Reports, b.RingAddr, b.TakesCancels, b.Takes}, nil
+	return NodeRuns{*b.Runs, true, b.Takes}, nil
+}
+
+// OutputOf asks the node of r for the end of its output.
+func (c *Collector) OutputOf(ctx context.Context, r Run) ([]byte, error) {
+	ctx, stop := lag.WithTimeout(ctx, locateAll)
+	defer stop()
+	b, err := c.ask(ctx, r.Node.UUID, must.Get(encoder.Marshal(question{Output: r.ID})))
+	if err != nil {
+		return nil, fmt.Errorf("ask node %v for the output of run %v: %w", r.Node, r.ID, err)
+	}
+	return b.Output, nil
 }
 
 // IsRunning asks a node whether the context with that id runs there.
@@ -128,13 +133,17 @@ func (c *Collector) IsRunning(ctx context.Context, node, id identity.UUID) (bool
 	if err != nil {
 		return false, fmt.Errorf("ask node %v what runs: %w", node, err)
 	}
-	// Nodes of the first release ignore the id, and may have left the context out.
-	return b.Running > len(b.Events) || slices.ContainsFunc(b.Events, func(e Event) bool { return e.Context == id }), nil
+	return slices.ContainsFunc(b.Events, func(e Event) bool { return e.Context == id }), nil
 }
 
-type historyQuestion = work.HistoryQuestion[RunQuery, Hash]
+// A HistoryQuestion has one of its fields set. If none is, the answer is empty.
+type HistoryQuestion struct {
+	Runs   *RunQuery     `cbor:"1,keyasint,omitempty"`
+	Record identity.UUID `cbor:"2,keyasint,omitzero"`
+	Key    Hash          `cbor:"3,keyasint,omitzero"`
+}
 
-// A historyAnswer answers a historyQuestion. Runs.Doubt also applies to a Record that is missing.
+// A historyAnswer answers a HistoryQuestion. Runs.Doubt also applies to a Record that is missing.
 type historyAnswer struct {
 	Runs   RunList    `cbor:"1,keyasint"`
 	Record *RunRecord `cbor:"2,keyasint,omitempty"`
@@ -144,30 +153,10 @@ type historyAnswer struct {
 // maxLookups is how many questions about the history a registrar answers at a time.
 const maxLookups = 512
 
-// ServeHistory answers the nodes' questions from f until stop is called. It takes the place of [RunIndex.Serve].
+// ServeHistory answers the nodes' questions from f until stop is called.
 func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
-	bus := c.cfg.Bus
-	fit := func(answer any, page *RunList) []byte {
-		for {
-			if data := must.Get(encoder.Marshal(answer)); len(data) <= oversize.Page || !page.halve() {
-				return data
-			}
-		}
-	}
-	stopOld, err := hedge.Serve(bus, c.subjects.runs(), maxLookups, func(data []byte) []byte {
-		var q RunQuery
-		if decoder.Unmarshal(data, &q) != nil {
-			return nil
-		}
-		page := f.Page(q)
-		page.hideQueued()
-		return fit(&page, &page)
-	})
-	if err != nil {
-		return nil, err
-	}
-	stopNew, err := hedge.Serve(bus, c.subjects.history(), maxLookups, func(data []byte) []byte {
-		var q historyQuestion
+	return hedge.Serve(c.cfg.Bus, c.subjects.history(), maxLookups, func(data []byte) []byte {
+		var q HistoryQuestion
 		var a historyAnswer
 		switch {
 		case decoder.Unmarshal(data, &q) != nil:
@@ -178,31 +167,25 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 			a.Record, a.Runs.Doubt = f.Record(q.Record)
 		case q.Key != Hash{}:
 			var failure error
-			if a.Holder, failure = holderOf(f, q.Key); failure != nil {
-				return nil // Another registrar may know. Nodes of earlier releases would ignore an uncertainty.
+			if a.Holder, failure = f.Holder(q.Key); failure != nil {
+				return nil // Another registrar may know.
 			}
 		}
-		return fit(&a, &a.Runs)
+		for {
+			if data := must.Get(encoder.Marshal(&a)); len(data) <= oversize.Page || !a.Runs.halve() {
+				return data
+			}
+		}
 	})
-	if err != nil {
-		stopOld()
-		return nil, err
-	}
-	return func() { stopOld(); stopNew() }, nil
-}
-
-// holderOf asks f for the holder of a key. It fails if f has a store whose reads can fail, and this one does.
-func holderOf(f Finder, key Hash) (*Claim, error) {
-	if r, ok := f.(interface{ ReadHolder(Hash) (*Claim, error) }); ok {
-		return r.ReadHolder(key)
-	}
-	return f.Holder(key), nil
 }
 
 const (
 	historyTimeout = 8 * time.Second // For one question; long enough to replace a connection to a frozen broker.
 	reconnectWait  = 2 * time.Second // How long a question waits for a node that has no connection.
 )
+
+// errHistoryAway says that nobody serves the history just now.
+var errHistoryAway = fmt.Errorf("%w: no registrar answers now", fault.ErrUnreachable)
 
 // isUnserved reports whether a request has failed because nobody subscribes to its subject.
 func isUnserved(err error) bool { return errors.Is(err, fault.ErrUnreachable) }
@@ -230,7 +213,7 @@ func (n *Node) askAndRetry(ctx context.Context, subject string, question, answer
 }
 
 // askHistory asks a registrar that keeps a history. The error matches ErrNoHistory if there is none.
-func (n *Node) askHistory(ctx context.Context, q historyQuestion) (a historyAnswer, err error) {
+func (n *Node) askHistory(ctx context.Context, q HistoryQuestion) (a historyAnswer, err error) {
 	switch err = n.askAndRetry(ctx, n.subjects.history(), q, &a); {
 	case err == nil:
 		n.hasMetHistory.Store(true)
@@ -242,11 +225,10 @@ func (n *Node) askHistory(ctx context.Context, q historyQuestion) (a historyAnsw
 
 // FindRuns asks a registrar for runs of all nodes. If that registrar is slow, it asks the others.
 func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
-	isOld := false
-	list, err := q.List(func(q RunQuery) (RunList, error) {
-		a, err := n.askHistory(ctx, historyQuestion{Runs: &q})
+	return q.List(func(q RunQuery) (RunList, error) {
+		a, err := n.askHistory(ctx, HistoryQuestion{Runs: &q})
 		if errors.Is(err, ErrNoHistory) {
-			isOld, err = true, n.askAndRetry(ctx, n.subjects.runs(), q, &a.Runs)
+			err = errHistoryAway
 		}
 		for i := 0; i < len(a.Runs.Runs) && err == nil; i++ {
 			r := &a.Runs.Runs[i]
@@ -263,27 +245,19 @@ func (n *Node) FindRuns(ctx context.Context, q RunQuery) (RunList, error) {
 		a.Runs.Oldest = a.Runs.Oldest.UTC()
 		return a.Runs, nil
 	})
-	if q.Calls && !list.HasCalls && list.Doubt == "" {
-		list.Doubt = "the registrar is of an earlier release, which lists no failed calls"
-	}
-	if isOld && q.isNew() {
-		list.Runs = slices.DeleteFunc(list.Runs, func(r Run) bool { return !q.Selects(&r) })
-		list.Doubt = "the registrars are of an earlier release, which cannot select runs by state, label, batch or time"
-	}
-	return list, err
 }
 
 // FindRecord asks a registrar for the record of the run with that id. The caller decides who may read it. The error
 // matches [fault.ErrNotFound] if the history has none, and [ErrNoHistory] if no registrar keeps one. If one has answered
 // before, it matches [fault.ErrUnreachable] instead of that.
 func (n *Node) FindRecord(ctx context.Context, id identity.UUID) (RunRecord, error) {
-	a, err := n.askHistory(ctx, historyQuestion{Record: id})
+	a, err := n.askHistory(ctx, HistoryQuestion{Record: id})
 	switch {
 	case err == nil:
 		err = a.checkRecord()
 	// A broker also runs while its registrar starts, stops or is down.
 	case errors.Is(err, ErrNoHistory) && n.hasMetHistory.Load():
-		err = fmt.Errorf("%w: no registrar answers now", fault.ErrUnreachable)
+		err = errHistoryAway
 	}
 	if err != nil {
 		return RunRecord{}, fmt.Errorf("ask a registrar for the record of run %v: %w", id, err)
@@ -304,20 +278,20 @@ func (a *historyAnswer) checkRecord() error {
 }
 
 // FindKey asks one registrar for a claim of key, and returns nil if that one knows none. The answer may be out of date:
-// only [Node.ClaimKey] decides whether a run may start.
+// only a [Claim] decides whether a run may start.
 func (n *Node) FindKey(ctx context.Context, key Hash) (*Claim, error) {
-	a, err := n.askHistory(ctx, historyQuestion{Key: key})
+	a, err := n.askHistory(ctx, HistoryQuestion{Key: key})
 	if err != nil {
 		return nil, fmt.Errorf("ask a registrar for a key: %w", err)
 	}
 	return a.Holder, nil
 }
 
-// HistoryRefusal returns the encoded refusal of a [work.HistoryQuestion]. It gives why as a doubt, so that the sender does
+// HistoryRefusal returns the encoded refusal of a [HistoryQuestion]. It gives why as a doubt, so that the sender does
 // not take it for "not found".
 func HistoryRefusal(why string) []byte {
 	return must.Get(encoder.Marshal(historyAnswer{Runs: RunList{Doubt: why, IsRefused: true}}))
 }
 
-// HistorySubject returns where nodes send a [work.HistoryQuestion].
+// HistorySubject returns where nodes send a [HistoryQuestion].
 func HistorySubject(realm string) string { return newSubjects(realm).history() }

@@ -13,14 +13,14 @@ import (
 type RunKeeper interface {
 	// Runs returns a copy of all runs.
 	Runs() []Run
+	// RunsWith returns a copy of those that have these ids.
+	RunsWith([]identity.UUID) []Run
 	// Output returns the last size bytes of the output of a run, for people.
 	Output(id identity.UUID, size int) []byte
-}
-
-// An indexedKeeper is a RunKeeper that can look runs up by id.
-type indexedKeeper interface {
-	RunKeeper
-	RunsWith([]identity.UUID) []Run
+	// TakeCancels cancels runs, and does not wait for their end. It may get the same cancel several times.
+	TakeCancels([]KeptCancel)
+	// TakesQueued reports whether the node takes runs from the queue of the registrars.
+	TakesQueued() bool
 }
 
 // KeepRuns makes the node report the runs of k to registrars.
@@ -28,14 +28,10 @@ func (n *Node) KeepRuns(k RunKeeper) {
 	n.mu.Lock()
 	n.runs = k
 	n.mu.Unlock()
-	taker, ok := k.(interface{ TakesQueued() bool })
-	n.takes.Store(ok && taker.TakesQueued())
+	n.takes.Store(k.TakesQueued())
 	n.greeting.Store(true)
 	n.outbox.Wake()
 }
-
-// SetRingAddr makes the node tell registrars its address in the ring, by which they notice the end of its process.
-func (n *Node) SetRingAddr(addr string) { n.ringAddr.Store(addr) }
 
 // maxOutput is how many bytes of a run's output a registrar gets.
 const maxOutput = 32 << 10
@@ -45,9 +41,7 @@ func (n *Node) answerRuns(q *question, b *batch) {
 	n.mu.Lock()
 	k := n.runs
 	n.mu.Unlock()
-	b.Reports, b.Takes = true, n.takes.Load()
-	_, b.TakesCancels = k.(CancelTaker)
-	b.RingAddr, _ = n.ringAddr.Load().(string)
+	b.Takes = n.takes.Load()
 	if k == nil {
 		return
 	}
@@ -59,9 +53,6 @@ func (n *Node) answerRuns(q *question, b *batch) {
 	for i := range b.Runs.Runs {
 		b.Runs.Runs[i].Reason = clip(b.Runs.Runs[i].Reason)
 	}
-	if !q.Queued {
-		b.Runs.hideQueued()
-	}
 }
 
 // runsFor returns the runs of k that may answer q.
@@ -70,13 +61,13 @@ func (n *Node) runsFor(k RunKeeper, q *question) (found []Run) {
 	if whole := new(identity.UUID); len(ids) == 0 && whole.UnmarshalText([]byte(q.Runs.ID)) == nil {
 		ids = []identity.UUID{*whole}
 	}
-	switch index, isIndexed := k.(indexedKeeper); {
-	case isIndexed && len(ids) > 0:
-		found = index.RunsWith(ids)
-	case isIndexed && *q.Runs == RunQuery{Before: q.Runs.Before, Limit: MaxPage}:
-		return n.listing.page(index, q.Runs.Before)
+	switch {
+	case len(ids) > 0:
+		found = k.RunsWith(ids)
+	case *q.Runs == RunQuery{Before: q.Runs.Before, Limit: MaxPage}:
+		return n.listing.page(k, q.Runs.Before)
 	default:
-		found = slices.DeleteFunc(k.Runs(), func(r Run) bool { return len(ids) > 0 && !slices.Contains(ids, r.ID) })
+		found = k.Runs()
 	}
 	// The keeper may have forgotten a run whose end no registrar has yet. The node must not deny such a run.
 	for _, id := range ids {
@@ -100,7 +91,7 @@ type listing struct {
 
 // page returns the newest runs of k that are older than before, one more than fit into a page. If before is zero, a
 // new list begins.
-func (l *listing) page(k indexedKeeper, before identity.UUID) (found []Run) {
+func (l *listing) page(k RunKeeper, before identity.UUID) (found []Run) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isFirst := before == identity.UUID{}

@@ -45,10 +45,7 @@ func (t Target) IsRequest() bool { return t.Context == (identity.UUID{}) && !t.O
 type Locator struct {
 	Bus   Bus
 	Realm string
-	// Known returns the nodes that are up, and their actors.
-	Known func() ([]identity.NodeID, []identity.ActorID)
-	// Match is used in place of Known if it is set. It returns only the actors that satisfy the predicate,
-	// which avoids copying all actors. Its nodes include those that may be alive.
+	// Match returns the nodes that may be alive, and those of their actors that satisfy the predicate.
 	Match func(is func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID)
 	// Doubt returns why there may be nodes that the registrar does not know, or "". It may be nil.
 	Doubt func() string
@@ -70,7 +67,7 @@ type Located struct {
 	Doubt string `cbor:"4,keyasint,omitempty"`
 }
 
-// Serve answers nodes until stop is called.
+// Serve answers nodes until stop is called. Without a history, it also tells them that there is no queue.
 func (l *Locator) Serve() (stop func(), err error) {
 	stopIDs, err := hedge.Serve(l.Bus, newSubjects(l.Realm).locate(), locateSearches, func(id []byte) []byte {
 		if !IsID(string(id)) {
@@ -103,19 +100,28 @@ func (l *Locator) Serve() (stop func(), err error) {
 		stopOwners()
 		return nil, err
 	}
-	return func() { stopIDs(); stopOwners(); stopWork() }, nil
+	stop = func() { stopIDs(); stopOwners(); stopWork() }
+	if l.hasHistory() {
+		return stop, nil
+	}
+	stopDenial, err := DenyQueue(l.Bus, l.Realm)
+	if err != nil {
+		stop()
+		return nil, err
+	}
+	return func() { stopIDs(); stopOwners(); stopWork(); stopDenial() }, nil
 }
+
+func (l *Locator) hasHistory() bool { return l.Collector != nil && l.Collector.cfg.History != nil }
 
 // standIn has the history put a request on a node for the queued runs with an id or an owner, so that the search finds
 // them. It returns why that has failed, or "".
 func (l *Locator) standIn(id, owner string) (uncertainty string) {
-	if l.Collector == nil {
+	if !l.hasHistory() {
 		return ""
 	}
-	if h, ok := l.Collector.cfg.History.(interface{ StandIn(id, owner string) error }); ok {
-		if err := h.StandIn(id, owner); err != nil {
-			return clip(err.Error())
-		}
+	if err := l.Collector.cfg.History.StandIn(id, owner); err != nil {
+		return clip(err.Error())
 	}
 	return ""
 }
@@ -124,12 +130,8 @@ func (l *Locator) standIn(id, owner string) (uncertainty string) {
 // may be incomplete, if there is one.
 func (l *Locator) match(is func(identity.ActorID) bool) (nodes []identity.NodeID, actors []identity.ActorID, uncertainty string) {
 	uncertainty = l.doubt()
-	if l.Match != nil {
-		nodes, actors = l.Match(is)
-		return nodes, actors, uncertainty
-	}
-	nodes, actors = l.Known()
-	return nodes, slices.DeleteFunc(slices.Clone(actors), func(a identity.ActorID) bool { return !is(a) }), uncertainty
+	nodes, actors = l.Match(is)
+	return nodes, actors, uncertainty
 }
 
 // matchID is like match for the actors whose id ends with id. Only a part of an id needs a visit to all actors.
@@ -174,12 +176,11 @@ func (l *Locator) find(id string) (found Located) {
 		found.Silent, found.Doubt = silent, uncertainty
 	}
 	for _, b := range answers {
-		targets := b.targets(id)
-		found.Targets = append(found.Targets, targets...)
-		found.More = found.More || len(targets) == len(b.Events) && b.Running > len(targets)
+		found.Targets = append(found.Targets, b.targets()...)
+		found.More = found.More || b.Running > len(b.Events)
 		for i := range b.Events {
 			e := &b.Events[i]
-			if !e.isCall() || !e.matchesID(id) {
+			if !e.isCall() {
 				continue
 			}
 			// If the node that does a request's work has answered, no other node can have that work.
@@ -225,7 +226,7 @@ func (l *Locator) lateEntity(id string, s survey) (entity identity.ActorID, ok b
 // unregisteredOpener returns an entity with id that has opened a context in answers, and is not registered.
 func unregisteredOpener(id string, answers []*batch, registered []identity.ActorID) (opener identity.ActorID, ok bool) {
 	for _, b := range answers {
-		for _, t := range b.targets(id) {
+		for _, t := range b.targets() {
 			if actorname.IsEntity(t.Opener.Name) && matches(t.Opener.UUID, id) && !slices.Contains(registered, t.Opener) {
 				return t.Opener, true
 			}
@@ -234,19 +235,14 @@ func unregisteredOpener(id string, answers []*batch, registered []identity.Actor
 	return opener, false
 }
 
-// targets returns the contexts and requests in b that match id. It must filter them, because nodes of earlier
-// releases answer with all their contexts.
-func (b *batch) targets(id string) (targets []Target) {
+// targets returns the contexts and requests in b.
+func (b *batch) targets() (targets []Target) {
 	for i := range b.Events {
-		if e := &b.Events[i]; e.matchesID(id) {
-			targets = append(targets, Target{e.Actor, e.Context, e.Endpoint, e.opener()})
-		}
+		e := &b.Events[i]
+		targets = append(targets, Target{e.Actor, e.Context, e.Endpoint, e.opener()})
 	}
 	return targets
 }
-
-// matchesID reports whether id matches the running context of e, or the request for which that context runs.
-func (e *Event) matchesID(id string) bool { return matchesWork(e.Context, e.opener(), id) }
 
 // matchesWork reports whether id matches a context, which may be zero, or the request for which it runs. A gateway
 // opens contexts under a separate id for each request, so that id is the opener's.
@@ -373,7 +369,7 @@ func (l *Locator) askFor(id string, nodes []identity.NodeID) (answers []*batch, 
 		answers, silent = append(answers, batches...), append(silent, none...)
 		for _, b := range batches {
 			a := hints.Answer{Node: b.Node.UUID, IsOpener: b.IsOpener, Callees: b.Callees}
-			for _, t := range b.targets(id) {
+			for _, t := range b.targets() {
 				a.HasContext, a.Openers = a.HasContext || matches(t.Context, id), append(a.Openers, t.Opener.Node.UUID)
 			}
 			said = append(said, a)

@@ -28,7 +28,7 @@ func TestLocate_aRequestIsUncertainOnlyIfItsWorkerIsSilent(t *testing.T) {
 			if err := n.Serve(bus, "", nothingRuns); err != nil {
 				t.Fatal(err)
 			}
-			stop, err := (&journal.Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) {
+			stop, err := (&journal.Locator{Bus: bus, Match: func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
 				return []identity.NodeID{gate, silent, nodes["awake"]}, nil
 			}}).Serve()
 			if err != nil {
@@ -90,7 +90,7 @@ func TestLocate_keepsALateEntityWhoseNodeIsSilent(t *testing.T) {
 			if tt.isEvicted {
 				nodes, want = nodes[:1], journal.Target{Actor: call.Actor, Context: call.Context, Opener: lamp}
 			}
-			stop, err := (&journal.Locator{Bus: bus, Known: func() ([]identity.NodeID, []identity.ActorID) { return nodes, nil }}).Serve()
+			stop, err := (&journal.Locator{Bus: bus, Match: func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) { return nodes, nil }}).Serve()
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -28,7 +28,7 @@ func (b *narrowBus) Request(_ context.Context, _ string, data []byte) ([]byte, e
 	return nil, nil
 }
 
-func TestReport_isWholeWhateverTheBrokerTakes(t *testing.T) {
+func TestReport_isNotShortenedForASmallBroker(t *testing.T) {
 	t.Parallel()
 	const size = 60_000
 	for name, send := range map[string]func(*Node, *RunRecord) error{
@@ -56,32 +56,6 @@ func TestKeepCancels_fitsLongReasonsIntoMessages(t *testing.T) {
 	data, sent := n.encodeCancels(slices.Repeat([]KeptCancel{{Reason: strings.Repeat("x", maxText)}}, MaxCancels))
 	if len(data) > n.bus.MaxPayload() || len(sent) == 0 {
 		t.Errorf("%d cancels take %d bytes", len(sent), len(data))
-	}
-}
-
-// An oldNodeBus is a narrowBus to a node of release 0.6, which counts the cancels that it gets.
-type oldNodeBus struct {
-	narrowBus
-	cancels int
-}
-
-func (b *oldNodeBus) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
-	if len(data) > b.MaxPayload() {
-		return nil, &fault.TooLarge{Size: len(data), Limit: b.MaxPayload()}
-	}
-	var q question
-	err := decoder.Unmarshal(data, &q)
-	b.cancels += len(q.Cancels)
-	return must.Get(encoder.Marshal(&batch{Version: wireVersion, Node: fuzzNode, TakesCancels: true})), err
-}
-
-func TestDeliverCancels_fitsLongReasonsIntoMessages(t *testing.T) {
-	t.Parallel()
-	bus := new(oldNodeBus)
-	c := &Collector{cfg: CollectorConfig{Bus: bus}, subjects: newSubjects("")}
-	cancels := slices.Repeat([]KeptCancel{{Reason: strings.Repeat("x", maxText)}}, MaxCancels)
-	if isTaken, err := c.DeliverCancels(t.Context(), fuzzNode.UUID, cancels); !isTaken || bus.cancels != MaxCancels {
-		t.Errorf("the node has %d of %d cancels: %v", bus.cancels, MaxCancels, err)
 	}
 }
 

@@ -17,7 +17,6 @@ func IsOwnedBy(name, owner string) bool { return name == owner || strings.HasPre
 
 // LocateOwned asks the registrars of a realm for the work of owner: the contexts and requests whose opener
 // has a name for which [IsOwnedBy] is true. The work of registered actors and of services is left out.
-// Registrars of earlier releases do not answer.
 func LocateOwned(ctx context.Context, bus Bus, realm, owner string) (found Located, err error) {
 	answer, err := hedge.Ask(ctx, bus, newSubjects(realm).owned(), []byte(owner), slowSearch)
 	if err != nil {
@@ -42,8 +41,8 @@ func (l *Locator) findOwned(owner string) (found Located) {
 	hasContext := make(map[identity.UUID]bool) // By opener.
 	for _, b := range answers {
 		before := len(work)
-		for _, e := range b.Events { // Nodes of earlier releases answer with everyone's work.
-			if IsOwnedBy(e.opener().Name, owner) && !isActor[e.opener().UUID] {
+		for _, e := range b.Events {
+			if !isActor[e.opener().UUID] {
 				work = append(work, e)
 				hasContext[e.opener().UUID] = hasContext[e.opener().UUID] || e.Context != identity.UUID{}
 			}

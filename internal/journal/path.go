@@ -42,7 +42,7 @@ func (x *Explanation) findPath(key *Event, events []Event) {
 		}
 	}
 	x.Origin, x.Cause = first.Canceller, first.Reason
-	// A Cause means that the original request is not among the events. Older nodes do not report its Origin.
+	// A Cause means that the original request is not among the events.
 	if first.Cause != "" {
 		x.Origin, x.Cause = first.Origin, cmp.Or(first.OriginReason, first.Cause)
 	}

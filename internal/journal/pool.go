@@ -21,9 +21,8 @@ type Pool struct {
 	Ending   int              `json:"ending" cbor:"6,keyasint,omitempty" doc:"Workers that are being ended."`
 	Waiting  int              `json:"waiting" cbor:"7,keyasint,omitempty" doc:"Jobs that wait for a worker."`
 	Failed   uint64           `json:"failed" cbor:"8,keyasint,omitempty" doc:"Workers that ended, or had to, though nobody had asked for it."`
-	Share    float64          `json:"share,omitempty" cbor:"9,keyasint,omitempty" doc:"As waiting, but a job that waits for several pools counts as a part of one at each. Older nodes do not say it."`
+	Share    float64          `json:"share,omitempty" cbor:"9,keyasint,omitempty" doc:"As waiting, but a job that waits for several pools counts as a part of one at each."`
 
-	// Nodes of earlier releases leave the following fields empty.
 	Down        bool   `json:"down,omitempty" cbor:"10,keyasint,omitempty" doc:"The pool has no working worker, or cannot store the files of jobs. Workers that stopped because they were idle do not make it so."`
 	Concurrency int    `json:"concurrency,omitempty" cbor:"11,keyasint,omitempty" doc:"How many jobs each worker can run at the same time. Absent means 1."`
 	Running     int    `json:"running,omitempty" cbor:"12,keyasint,omitempty" doc:"Jobs that workers are running."`
@@ -33,23 +32,12 @@ type Pool struct {
 // maxPools is how many pools a node reports.
 const maxPools = 64
 
-// AddPool includes a pool of that actor in the node's reports of what runs, until remove is called. look
-// returns the pool's current state and must not block.
-func (n *Node) AddPool(actor identity.UUID, look func() Pool) (remove func()) {
-	return n.AddPoolWork(actor, look, nil)
-}
-
-// AddPoolWork includes a pool and a description of its work in the node's reports, until remove is called; see
-// [Node.AddPool]. describe must not block.
-//
-// AddPoolWork exists for Tandem's own pools. The result of describe is internal.
-func (n *Node) AddPoolWork(actor identity.UUID, look func() Pool, describe func(withJobs bool) work.Pool) (remove func()) {
+// AddPool includes a pool of that actor in the node's reports of what runs, until remove is called. look returns the pool's
+// current state, and describe its work. Neither may block.
+func (n *Node) AddPool(actor identity.UUID, look func() Pool, describe func(withJobs bool) work.Pool) (remove func()) {
 	source, stopCounting := poolSource{look: look, work: describe}, func() {}
-	if n.Work != nil && describe != nil {
-		name := countedName(look().Actor.Name)
-		stopCounting = n.Work.CountPool(name)
-		ends, _ := n.Work.Ends()
-		source.before = ends[name].Ends
+	if n.Work != nil {
+		stopCounting = n.Work.CountPool(countedName(look().Actor.Name))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -65,11 +53,10 @@ func (n *Node) AddPoolWork(actor identity.UUID, look func() Pool, describe func(
 	}
 }
 
-// A poolSource has the functions of [Node.AddPoolWork].
+// A poolSource has the functions of [Node.AddPool].
 type poolSource struct {
-	look   func() Pool
-	work   func(withJobs bool) work.Pool // It may be nil.
-	before []work.Ends                   // What the node had counted for its name when it was added.
+	look func() Pool
+	work func(withJobs bool) work.Pool
 }
 
 // oldestPools returns the node's oldest pools, at most maxPools.

@@ -71,7 +71,6 @@ type Node struct {
 	greeting atomic.Bool            // Registrars have not been told yet that the node keeps runs.
 	takes    atomic.Bool            // The keeper takes runs from the queue of the registrars.
 	unheard  atomic.Bool            // The last report was not confirmed in time.
-	ringAddr atomic.Value           // A string.
 	overdue  atomic.Pointer[letter] // The last one for which PassEnds has waited in vain.
 	receipts receiptTable
 
@@ -87,8 +86,6 @@ type Node struct {
 	pools map[identity.UUID]poolSource
 	runs  RunKeeper // Nil if the node keeps no runs.
 	queue any       // The client of the queue, whose package imports this one.
-	// ballots has a channel for each claim that waits for votes, by its Attempt. It is nil until the first claim.
-	ballots map[identity.UUID]chan Vote
 }
 
 // An eventRing is a [Ring] of events. The interface saves each package that uses a [Node] from compiling that generic type.
@@ -241,7 +238,7 @@ func (n *Node) answer(_, reply string, data []byte) {
 	b := &batch{After: q.After}
 	switch {
 	case q.Cancels != nil:
-		b.TakesCancels = n.takeCancels(q.Cancels)
+		n.takeCancels(q.Cancels)
 	case q.Public != nil:
 		b.Public = n.publicAmong(q.Public)
 	case q.CallersOf != "" && n.Callers != nil:

@@ -59,33 +59,18 @@ func (c *KeptCancel) trim() {
 	}
 }
 
-// A CancelTaker is a [RunKeeper] that takes kept cancels.
-type CancelTaker interface {
-	// TakeCancels cancels runs, and does not wait for their end. It may get the same cancel several times.
-	TakeCancels([]KeptCancel)
-}
+const (
+	receiptTimeout = 8 * time.Second        // Long enough to replace a connection to a frozen broker.
+	receiptRepeat  = 250 * time.Millisecond // How often a report is sent while its receipt is missing.
+)
 
 // A Receipt says that a registrar has a [Report].
 type Receipt struct {
-	Registrar identity.UUID `cbor:"1,keyasint"`
-	Voters    int           `cbor:"2,keyasint"`           // How many registrars the cluster has.
-	Cancels   []KeptCancel  `cbor:"3,keyasint,omitempty"` // All that the registrar keeps for the reporting node.
+	Cancels []KeptCancel `cbor:"3,keyasint,omitempty"` // All that the registrar keeps for the reporting node.
 }
 
-// A ReceiptGiver is a [History] that keeps cancels, and gives receipts.
-type ReceiptGiver interface {
-	// GiveReceipt gets a report that asks for a receipt. It calls send, unless the history cannot give one now.
-	GiveReceipt(node identity.NodeID, r *Report, send func(Receipt))
-}
-
-// ErrCancelsNotKept is the error of [Node.KeepCancels] if the [Collector] that answers has no [ReceiptGiver].
-var ErrCancelsNotKept = errors.New("the registrars keep no cancels")
-
-// Confirm returns nil when at least half of the registrars list these records. By then, the keeper of the node has got
-// all cancels that were kept for it before the call.
-//
-// A [Collector] without a [ReceiptGiver] keeps no cancels, so its answer suffices. The error matches
-// [ErrNoMajority], unless ctx is done or the node is closed.
+// Confirm returns nil when the registrars list these records. By then, the keeper of the node has got all cancels that
+// were kept for it before the call. The error matches [ErrNoMajority], unless ctx is done or the node is closed.
 func (n *Node) Confirm(ctx context.Context, records ...RunRecord) error {
 	var letters []*letter
 	for _, r := range records {
@@ -94,7 +79,7 @@ func (n *Node) Confirm(ctx context.Context, records ...RunRecord) error {
 	}
 	for {
 		data, sent := n.encodeReport(letters, Report{Quick: true, Receipt: true}, n.bus.MaxPayload())
-		if err := n.collectReceipts(ctx, data, &receiptCount{}); err != nil && !errors.Is(err, ErrCancelsNotKept) {
+		if err := n.awaitReceipt(ctx, data); err != nil {
 			return fmt.Errorf("report runs: %w", err)
 		}
 		if letters = letters[len(sent):]; len(letters) == 0 {
@@ -103,15 +88,15 @@ func (n *Node) Confirm(ctx context.Context, records ...RunRecord) error {
 	}
 }
 
-// KeepCancels returns nil when more than half of the registrars have these cancels on disk. Any half of the registrars
-// then includes one of those, so no later [Node.Confirm] misses the cancels. After an error, they may still arrive.
+// KeepCancels returns nil when the registrars have stored these cancels, so that no later [Node.Confirm] misses them.
+// After an error, they may still arrive.
 func (n *Node) KeepCancels(ctx context.Context, cancels []KeptCancel) error {
 	for i := range cancels {
 		cancels[i].trim()
 	}
 	for len(cancels) > 0 {
 		data, some := n.encodeCancels(cancels[:min(len(cancels), MaxCancels)])
-		if err := n.collectReceipts(ctx, data, &receiptCount{needsMajority: true}); err != nil {
+		if err := n.awaitReceipt(ctx, data); err != nil {
 			return err
 		}
 		cancels = cancels[len(some):]
@@ -129,31 +114,9 @@ func (n *Node) encodeCancels(cancels []KeptCancel) ([]byte, []KeptCancel) {
 	}
 }
 
-// A receiptCount counts the receipts for one report.
-type receiptCount struct {
-	needsMajority bool // Otherwise half of the registrars suffice.
-	from          map[identity.UUID]bool
-	voters        int // The largest number that a registrar has named.
-}
-
-// add counts r, and reports whether there are enough receipts.
-func (c *receiptCount) add(r *Receipt) bool {
-	if c.from == nil {
-		c.from = make(map[identity.UUID]bool)
-	}
-	c.from[r.Registrar] = true
-	c.voters = max(c.voters, r.Voters, len(c.from))
-	n := len(c.from)
-	if c.needsMajority {
-		return 2*n > c.voters
-	}
-	return 2*n >= c.voters
-}
-
-// collectReceipts sends a report to all registrars until count has enough receipts. The error is ErrCancelsNotKept if
-// nobody gives any.
-func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receiptCount) error {
-	ctx, stop := lag.WithTimeoutCause(ctx, claimTimeout, ErrNoMajority)
+// awaitReceipt sends a report to all registrars until one gives a receipt. They share their store, so one suffices.
+func (n *Node) awaitReceipt(ctx context.Context, report []byte) error {
+	ctx, stop := lag.WithTimeoutCause(ctx, receiptTimeout, ErrNoMajority)
 	defer stop()
 	id := identity.New().String()
 	answers, err := n.receipts.open(n, id)
@@ -162,7 +125,7 @@ func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receip
 	}
 	defer n.receipts.close(id)
 	// Repeats of a large report must not fill a slow link.
-	repeat := time.NewTicker(claimRepeat * time.Duration(1+len(report)/(lag.Small/4)))
+	repeat := time.NewTicker(receiptRepeat * time.Duration(1+len(report)/(lag.Small/4)))
 	defer repeat.Stop()
 	send := func() error {
 		return n.bus.Publish(n.subjects.batches(n.id.UUID.String()), n.subjects.receipts(n.id.UUID, id), report)
@@ -170,17 +133,9 @@ func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receip
 	for err = send(); !errors.Is(err, fault.ErrClosed); { // After other errors, the report is sent again.
 		select {
 		case r := <-answers:
-			if r == nil {
-				return ErrCancelsNotKept
-			}
 			n.takeCancels(r.Cancels)
-			if count.add(r) {
-				return nil
-			}
+			return nil
 		case <-repeat.C:
-			if len(count.from) == 0 && n.hasOnlyRunIndex(ctx) {
-				return ErrCancelsNotKept
-			}
 			err = send()
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -189,53 +144,42 @@ func (n *Node) collectReceipts(ctx context.Context, report []byte, count *receip
 	return err
 }
 
-// takeCancels gives cancels to the keeper of the node, and reports whether there is one that takes them.
-func (n *Node) takeCancels(cancels []KeptCancel) bool {
+// takeCancels gives cancels to the keeper of the node. Without one, the node has no runs.
+func (n *Node) takeCancels(cancels []KeptCancel) {
 	n.mu.Lock()
-	taker, ok := n.runs.(CancelTaker)
+	k := n.runs
 	n.mu.Unlock()
-	if ok && len(cancels) > 0 {
-		taker.TakeCancels(cancels)
+	if k != nil && len(cancels) > 0 {
+		k.TakeCancels(cancels)
 	}
-	return ok
 }
 
-// DeliverCancels gives a node at most [MaxCancels] cancels. isTaken is false if the node has no [CancelTaker].
-func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) (isTaken bool, err error) {
-	data := must.Get(encoder.Marshal(question{Cancels: cancels}))
-	// Nodes of release 0.6 take no request above max_payload, and get no receipt until they have these cancels.
-	if half := len(cancels) / 2; half > 0 && len(data) > c.cfg.Bus.MaxPayload() {
-		if _, err := c.DeliverCancels(ctx, node, cancels[:half]); err != nil {
-			return false, err
-		}
-		return c.DeliverCancels(ctx, node, cancels[half:])
+// DeliverCancels gives a node at most [MaxCancels] cancels.
+func (c *Collector) DeliverCancels(ctx context.Context, node identity.UUID, cancels []KeptCancel) error {
+	if _, err := c.ask(ctx, node, must.Get(encoder.Marshal(question{Cancels: cancels}))); err != nil {
+		return fmt.Errorf("give node %v its cancels: %w", node, err)
 	}
-	b, err := c.ask(ctx, node, data)
-	if err != nil {
-		return false, fmt.Errorf("give node %v its cancels: %w", node, err)
-	}
-	return b.TakesCancels, nil
+	return nil
 }
 
 // A receiptTable passes receipts to the calls that wait for them. The zero value is ready for use.
 type receiptTable struct {
 	mu sync.Mutex // Guards what follows.
-	// waiting has a channel for each report, by the end of its reply subject. The channel gets nil for the answer of a
-	// History that gives no receipts. The map is nil until the first report.
-	waiting map[string]chan *Receipt
+	// waiting has a channel for each report, by the end of its reply subject. The map is nil until the first report.
+	waiting map[string]chan Receipt
 }
 
 // open returns the channel on which the receipts for a report of n arrive.
-func (t *receiptTable) open(n *Node, id string) (<-chan *Receipt, error) {
+func (t *receiptTable) open(n *Node, id string) (<-chan Receipt, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.waiting == nil { // The subscription lasts until the bus closes.
 		if _, err := n.bus.Subscribe(n.subjects.receipts(n.id.UUID, "*"), "", t.receive); err != nil {
 			return nil, err
 		}
-		t.waiting = make(map[string]chan *Receipt)
+		t.waiting = make(map[string]chan Receipt)
 	}
-	t.waiting[id] = make(chan *Receipt, maxVotes)
+	t.waiting[id] = make(chan Receipt, 1)
 	return t.waiting[id], nil
 }
 
@@ -246,16 +190,14 @@ func (t *receiptTable) close(id string) {
 }
 
 func (t *receiptTable) receive(subject, _ string, data []byte) {
-	var r *Receipt
-	if isPlain := len(data) == 1 && data[0] == wireVersion; !isPlain {
-		if decoder.Unmarshal(data, &r) != nil || r == nil {
-			return
-		}
+	var r Receipt
+	if decoder.Unmarshal(data, &r) != nil {
+		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	select {
 	case t.waiting[subject[strings.LastIndexByte(subject, '.')+1:]] <- r:
-	default: // The report has enough receipts, or will be sent again.
+	default: // The report has its receipt, or will be sent again.
 	}
 }

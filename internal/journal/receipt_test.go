@@ -7,25 +7,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Every set of registrars that keeps a cancel shares one with every set that confirms a report.
-func TestReceiptCount_quorumsOverlap(t *testing.T) {
-	t.Parallel()
-	needed := func(c receiptCount, voters int) int {
-		for n := 1; ; n++ {
-			r := &Receipt{Registrar: identity.New(), Voters: voters}
-			c.add(r)
-			if c.add(r) { // A repeated receipt counts once.
-				return n
-			}
-		}
-	}
-	for i, want := range [][2]int{{1, 1}, {2, 1}, {2, 2}, {3, 2}, {3, 3}} {
-		if got := [2]int{needed(receiptCount{needsMajority: true}, i+1), needed(receiptCount{}, i+1)}; got != want {
-			t.Errorf("of %d registrars, a cancel and a report need %v, want %v", i+1, got, want)
-		}
-	}
-}
-
 func TestKeptCancel_selectsNothingWithoutAFilter(t *testing.T) {
 	t.Parallel()
 	run := &Run{ID: identity.New(), Batch: identity.New(), By: "alice/bob"}
@@ -64,6 +45,8 @@ func (k *countingKeeper) RunsWith(ids []identity.UUID) (found []Run) {
 }
 
 func (*countingKeeper) Output(identity.UUID, int) []byte { return nil }
+func (*countingKeeper) TakeCancels([]KeptCancel)         {}
+func (*countingKeeper) TakesQueued() bool                { return false }
 
 func TestAnswerRuns_listsAllRunsInLinearTime(t *testing.T) {
 	t.Parallel()

@@ -28,7 +28,7 @@ type RunRecord struct {
 	NoResult bool `cbor:"8,keyasint,omitempty"`
 	// Cut says that the first frame of Output lacks its beginning.
 	Cut bool `cbor:"9,keyasint,omitempty"`
-	// Partial says that the node's report of this state is missing, as it is from nodes of earlier releases. The record
+	// Partial says that the node's report of this state is missing. The record
 	// then has no result and no output. Only registrars set it.
 	Partial bool `cbor:"10,keyasint,omitempty"`
 
@@ -171,19 +171,15 @@ type Report struct {
 	Records []RunRecord `cbor:"1,keyasint,omitempty"`
 	// Released are claims whose runs have not begun, and never will.
 	Released []Claim `cbor:"2,keyasint,omitempty"`
-	// Claim asks for the votes of the registrars. The report then has nothing else.
-	Claim *Claim `cbor:"3,keyasint,omitempty"`
 	// Quick asks for the answer as soon as lists show the records. Otherwise it comes when they are on disk.
 	Quick bool `cbor:"4,keyasint,omitempty"`
-	// Receipt asks each registrar for a [Receipt]. Those of earlier releases answer as they do without it.
+	// Receipt asks each registrar for a [Receipt].
 	Receipt bool `cbor:"5,keyasint,omitempty"`
 	// Cancels are for other nodes. Only a report with Receipt has some.
 	Cancels []KeptCancel `cbor:"6,keyasint,omitempty"`
-	// RingAddr is the address of the node in the ring, if it has one. Only registrars of release 0.4 use it.
-	RingAddr string `cbor:"7,keyasint,omitempty"`
 	// Takes says that the node takes runs from the queue of the registrars.
 	Takes bool `cbor:"8,keyasint,omitempty"`
-	// Ends are runs that are over, also of other nodes, without anything private. Registrars of release 0.4 ignore them.
+	// Ends are runs that are over, also of other nodes, without anything private.
 	Ends []Run `cbor:"9,keyasint,omitempty"`
 }
 
@@ -217,11 +213,6 @@ func (r *Report) check(node identity.NodeID) error {
 	}
 	for i := range r.Cancels {
 		r.Cancels[i].trim()
-	}
-	if r.Claim != nil {
-		r.Claim.Node = node
-		r.Claim.Started = false
-		r.Claim.Owner = clip(r.Claim.Owner)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"bytes"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -56,19 +55,15 @@ func FuzzHideStdin_leavesACutSummaryWithoutInput(f *testing.F) {
 	})
 }
 
-// Nil stands for a plain confirmation, so no other message may yield it.
-func FuzzReceipt(f *testing.F) {
-	f.Add(must.Get(encoder.Marshal(Receipt{Registrar: fuzzID, Voters: 3, Cancels: []KeptCancel{{Run: fuzzID}}})))
-	f.Add(must.Get(encoder.Marshal(Vote{Attempt: fuzzID})))
-	f.Add(must.Get(encoder.Marshal(nil)))
-	n := NewNode(fuzzNode)
+func FuzzReceipt_countsOnlyIfItCanBeRead(f *testing.F) {
+	f.Add(must.Get(encoder.Marshal(Receipt{Cancels: []KeptCancel{{Run: fuzzID}}})))
+	f.Add([]byte{wireVersion})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		n.receiveVote("", "", data)
-		got := make(chan *Receipt, 1)
-		table := receiptTable{waiting: map[string]chan *Receipt{"1": got}}
+		got := make(chan Receipt, 1)
+		table := receiptTable{waiting: map[string]chan Receipt{"1": got}}
 		table.receive("receipt.1", "", data)
-		if len(got) > 0 && <-got == nil && !bytes.Equal(data, []byte{wireVersion}) {
-			t.Error("the message counts as a confirmation")
+		if isReadable := decoder.Unmarshal(data, new(Receipt)) == nil; isReadable != (len(got) == 1) {
+			t.Errorf("the message counts as %d receipts; readable: %t", len(got), isReadable)
 		}
 	})
 }

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"strings"
 	"testing"
-
-	"github.com/tandem-actors/tandem/identity"
 )
 
 func TestRunRecord_keepsTheEndOfItsOutput(t *testing.T) {
@@ -38,32 +36,5 @@ func TestRunRecord_saysWhatItLeavesOut(t *testing.T) {
 	r.Fit(64 << 10)
 	if !r.NoResult || r.Result != nil {
 		t.Error("the result is still there, although no message can carry it")
-	}
-}
-
-func TestTally_needsMoreThanHalf(t *testing.T) {
-	other, started := &Claim{}, &Claim{Started: true}
-	vote := func(registrar byte, voters int, holder *Claim) Vote {
-		return Vote{Registrar: identity.UUID{registrar}, Voters: voters, Holder: holder}
-	}
-	for name, c := range map[string]struct {
-		votes     []Vote
-		won, lost bool
-	}{
-		"one of one":                 {[]Vote{vote(1, 1, nil)}, true, false},
-		"one of three, twice":        {[]Vote{vote(1, 3, nil), vote(1, 3, nil)}, false, false},
-		"two of three":               {[]Vote{vote(1, 3, nil), vote(2, 3, other), vote(3, 3, nil)}, true, false},
-		"two of four":                {[]Vote{vote(1, 4, nil), vote(2, 3, nil)}, false, false},
-		"two of three against":       {[]Vote{vote(1, 3, other), vote(2, 3, other)}, false, true},
-		"one knows of a started run": {[]Vote{vote(1, 3, started)}, false, true},
-	} {
-		var count tally
-		var won, lost bool
-		for _, v := range c.votes {
-			won, lost = count.add(v)
-		}
-		if won != c.won || lost != c.lost {
-			t.Errorf("%s: won %v, lost %v", name, won, lost)
-		}
 	}
 }

@@ -59,8 +59,8 @@ func (n *Node) Announce(ctx context.Context, r RunRecord) {
 // IsReported reports whether no record of the run waits for a registrar.
 func (n *Node) IsReported(id identity.UUID) bool { return n.outbox.Get(id) == nil }
 
-// AwaitReports waits until a registrar has stored all records. A node calls it before it exits. Registrars of earlier
-// releases store none, so ctx needs a deadline.
+// AwaitReports waits until a registrar has stored all records. A node calls it before it exits. The registrars may be
+// down, so ctx needs a deadline.
 func (n *Node) AwaitReports(ctx context.Context) error {
 	if left := n.outbox.Await(ctx); left > 0 {
 		return fmt.Errorf("no registrar has stored the records of %d runs: %w", left, context.Cause(ctx))
@@ -134,7 +134,6 @@ func (n *Node) sendReport(ctx context.Context, letters []*letter, flags Report) 
 func (n *Node) encodeReport(letters []*letter, flags Report, room int) ([]byte, []*letter) {
 	for ; ; letters = letters[:len(letters)/2] {
 		report := new(flags)
-		report.RingAddr, _ = n.ringAddr.Load().(string)
 		report.Takes = n.takes.Load()
 		for _, l := range letters {
 			switch v := l.Value.(type) {

@@ -24,7 +24,7 @@ type Run struct {
 
 	Label string        `json:"label,omitempty" cbor:"13,keyasint,omitempty" doc:"The text that its client gave it."`
 	Batch identity.UUID `json:"batch,omitzero" cbor:"14,keyasint,omitzero" doc:"The batch to which it belongs."`
-	Begun time.Time     `json:"begun,omitzero" cbor:"15,keyasint,omitzero" doc:"When a worker took it. Nodes of earlier releases do not report that."`
+	Begun time.Time     `json:"begun,omitzero" cbor:"15,keyasint,omitzero" doc:"When a worker took it."`
 	Exit  *int          `json:"exit_status,omitempty" cbor:"16,keyasint,omitempty" doc:"The exit status of a program that has ended by itself."`
 	// Summary is private. Only a [RunRecord] has it, and the answer to a [RunQuery] with Private.
 	Summary string `json:"summary,omitempty" cbor:"17,keyasint,omitempty" doc:"The start of its arguments, on one line. Only for its owner and admins."`
@@ -34,15 +34,15 @@ type Run struct {
 	// To is the node to which Node has offered the queued run. It may have begun there.
 	To identity.NodeID `json:"-" cbor:"19,keyasint,omitzero"`
 	// Repeats is what the client has said. It counts only if that run has the same batch and the same owner.
-	Repeats identity.UUID `json:"repeats,omitzero" cbor:"20,keyasint,omitzero" doc:"The earlier run of its batch whose job it does again. Nodes and registrars of earlier releases drop that."`
+	Repeats identity.UUID `json:"repeats,omitzero" cbor:"20,keyasint,omitzero" doc:"The earlier run of its batch whose job it does again."`
 
 	Priority int    `json:"priority,omitempty" cbor:"21,keyasint,omitempty" doc:"Queued runs with a higher priority begin before others of the same owner."`
 	Group    string `json:"group,omitempty" cbor:"22,keyasint,omitempty" doc:"Of the runs of one owner with this text, one works at a time."`
 	// Stored says that the run was queued at the registrars. Node is zero while it waits there, and if it has ended there.
 	Stored bool `json:"-" cbor:"23,keyasint,omitempty"`
-	// NeverBegun says that the run is lost, and that no worker can have taken it. Records up to release 0.4 lack it.
+	// NeverBegun says that the run is lost, and that no worker can have taken it.
 	NeverBegun bool `json:"-" cbor:"24,keyasint,omitempty"`
-	// Replaced says that a newer run of its group has canceled it. Records up to release 0.4 lack it.
+	// Replaced says that a newer run of its group has canceled it.
 	Replaced bool `json:"-" cbor:"25,keyasint,omitempty"`
 	// Unconfirmed says that the store may not have the right State. A node sets it for an end that it could not store; see
 	// [Node.PassEnds]. A registrar sets it in place of the state unknown while such an end may be on its way.
@@ -79,13 +79,11 @@ type Run struct {
 	// Waits is not stored. Registrars set it in their answers to a [RunQuery] with Waits.
 	Waits *Wait `json:"waits,omitempty" cbor:"45,keyasint,omitempty" doc:"Why a queued run has not begun. Missing if that is not known."`
 
-	// Records up to release 0.6 have these two only in their Reason.
-
-	LostByTime bool `json:"lost_by_time,omitempty" cbor:"46,keyasint,omitempty" doc:"It is lost only because its node was silent for too long, so it may have succeeded. Servers of release 0.6 leave this out."`
+	LostByTime bool `json:"lost_by_time,omitempty" cbor:"46,keyasint,omitempty" doc:"It is lost only because its node was silent for too long, so it may have succeeded."`
 	// CanceledAfter is "run", "batch" or "tree" if the run was canceled because that, its After, has not succeeded.
 	CanceledAfter string `json:"-" cbor:"47,keyasint,omitempty"`
 
-	Format string `json:"format,omitempty" cbor:"48,keyasint,omitempty" doc:"How its caller has written the argument: plain, go, go-durations, or tandem-values for the tags of Python functions. Releases up to 0.6 leave this out."`
+	Format string `json:"format,omitempty" cbor:"48,keyasint,omitempty" doc:"How its caller has written the argument: plain, go, go-durations, or tandem-values for the tags of Python functions. Missing if that is not known."`
 
 	// IsRepeatable says that the queue may start the run again after a drain or a loss, although it has no retry left.
 	IsRepeatable bool `json:"-" cbor:"49,keyasint,omitempty"`

@@ -50,13 +50,6 @@ func (q *RunQuery) Check() error {
 	return nil
 }
 
-// isNew reports whether q has filters that a [RunIndex] may ignore.
-func (q *RunQuery) isNew() bool {
-	byField := q.States != "" || q.Label != "" || q.Batch != identity.UUID{}
-	byTime := !q.Since.IsZero() || !q.Until.IsZero()
-	return byField || byTime
-}
-
 // Selects reports whether r passes all filters of q.
 func (q *RunQuery) Selects(r *Run) bool {
 	if q.ID != "" && !matches(r.ID, q.ID) {
@@ -142,26 +135,11 @@ type RunList struct {
 	More    bool              `json:"more,omitempty" cbor:"2,keyasint,omitempty" doc:"Whether the limit has left out older runs."`
 	Doubt   string            `json:"doubt,omitempty" cbor:"3,keyasint,omitempty" doc:"Why runs may be missing."`
 	Keepers []identity.NodeID `json:"-" cbor:"4,keyasint,omitempty"` // Some of the nodes that can keep runs.
-	// Oldest is zero in the answer of a [RunIndex].
-	Oldest time.Time `json:"oldest,omitzero" cbor:"5,keyasint,omitzero" doc:"How far back the history reaches. Older runs may have existed."`
-	// Trimmed is false in the answer of a [RunIndex].
-	Trimmed bool `json:"trimmed,omitempty" cbor:"6,keyasint,omitempty" doc:"Whether a limit on the history's age or size has set oldest. Otherwise the history began then."`
-	// Silent is the node that does not answer, if Doubt is about that. Registrars of release 0.4 do not set it.
-	Silent identity.NodeID `json:"silent,omitzero" cbor:"7,keyasint,omitzero" doc:"The node that does not answer, if doubt is about that."`
-	// HasCalls answers [RunQuery].Calls. Registrars of earlier releases ignore that.
-	HasCalls bool `json:"has_calls,omitempty" cbor:"8,keyasint,omitempty" doc:"Whether failed calls were looked for, too."`
-	// IsRefused says that the asker may not list these runs, and Doubt why. Registrars of release 0.6 do not set it.
+	Oldest  time.Time         `json:"oldest,omitzero" cbor:"5,keyasint,omitzero" doc:"How far back the history reaches. Older runs may have existed."`
+	Trimmed bool              `json:"trimmed,omitempty" cbor:"6,keyasint,omitempty" doc:"Whether a limit on the history's age or size has set oldest. Otherwise the history began then."`
+	Silent  identity.NodeID   `json:"silent,omitzero" cbor:"7,keyasint,omitzero" doc:"The node that does not answer, if doubt is about that."`
+	// IsRefused says that the asker may not list these runs, and Doubt why.
 	IsRefused bool `json:"-" cbor:"9,keyasint,omitempty"`
-}
-
-// hideQueued shows queued runs as running, for programs of earlier releases. They take a state that they do not know
-// for an end.
-func (l *RunList) hideQueued() {
-	for i := range l.Runs {
-		if l.Runs[i].State == RunQueued {
-			l.Runs[i].State = RunRunning
-		}
-	}
 }
 
 // halve drops the older half of l. It reports false if l is nil or too short to halve.

@@ -14,7 +14,7 @@ import (
 )
 
 // A program takes its standard input also as the member stdin of an argument. Secrets belong there, so no
-// record keeps it. Nodes of earlier releases report it, and histories may have it already, so readers hide it, too.
+// record keeps it. Whoever makes, receives or reads a record hides it.
 
 // HiddenStdin is what records have in place of the member stdin, so that readers can tell that there was one.
 const HiddenStdin = `"stdin":"(not kept)"`

@@ -3,14 +3,13 @@ package journal
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Several cancels may have one id. Clients can choose it, and nodes of earlier releases use the id of a batch for each
-// cancel of that batch. This file tells such cancels apart by who has asked for them, and why.
+// Several cancels may have one id. Clients can choose it. This file tells such cancels apart by who
+// has asked for them, and why.
 
 // A Cancel is one of several cancels that an [Explanation] is about.
 type Cancel struct {
@@ -45,13 +44,10 @@ func (x *Explanation) AddCancel(c Cancel) {
 // An asker is the name of who began a cancel, with the reason. The requests of one command differ in their UUIDs.
 type asker struct{ name, why string }
 
-// asker returns who began the cancel of e. ok is false if e does not say: nodes of the first release name only who
-// passed a cancel on.
+// asker returns who began the cancel of e. ok is false if e does not say.
 func (e *Event) asker() (_ asker, ok bool) {
 	who, why := e.Asked()
-	looksRelayed := e.Hop > 1 && (why == "" || strings.HasPrefix(why, "canceled by "))
-	isPassedOn := e.Origin.IsZero() && (e.Cause != "" || looksRelayed)
-	return asker{who.Name, why}, !who.IsZero() && !isPassedOn
+	return asker{who.Name, why}, !who.IsZero()
 }
 
 // sameCancelAs returns the events of the cancel that key belongs to. key is one of events, which are sorted by time.

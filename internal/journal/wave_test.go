@@ -8,7 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Nodes of earlier releases give each cancel of a batch the id of that batch.
+// Clients may choose the id of a cancel.
 func TestExplain_tellsApartCancelsWithOneID(t *testing.T) {
 	t.Parallel()
 	as := func(name string) identity.ActorID { return identity.ActorID{Name: name, UUID: identity.New()} }
@@ -23,8 +23,7 @@ func TestExplain_tellsApartCancelsWithOneID(t *testing.T) {
 		for _, e := range []Event{
 			{Kind: CancelRequested, Actor: run, Peer: pool, Opener: true, Context: context, Canceller: who, Reason: why, Hop: 1},
 			{Kind: CancelReached, Actor: pool, Peer: run, Context: context, Canceller: who, Reason: why, Hop: 1},
-			// A node of the first release does not say who began the cancel.
-			{Kind: CancelRequested, Actor: pool, Peer: as("helper of " + name), Opener: true, Context: identity.New(), Canceller: pool, Cause: why, Hop: 2},
+			{Kind: CancelRequested, Actor: pool, Peer: as("helper of " + name), Opener: true, Context: identity.New(), Canceller: pool, Cause: why, Origin: who, OriginReason: why, Hop: 2},
 			{Kind: RunEnded, Actor: run, Peer: pool, Outcome: RunCanceled, Canceller: who, Reason: why},
 		} {
 			e.Wave, e.Time = wave, time.Unix(int64(i+1), 0)

@@ -37,29 +37,27 @@ type Bus interface {
 //	tandem.<realm>.api.explain-for       asks a registrar to explain an id within the work of an owner
 //	tandem.<realm>.api.owned             asks a registrar for the work of an owner
 //	tandem.<realm>.api.work              asks a registrar for all work that runs or waits
-//	tandem.<realm>.api.runs              asks a registrar of any release for runs
+//	tandem.<realm>.api.no-queue          is answered only by a registrar that keeps no queue
 //	tandem.<realm>.api.history           asks a registrar for runs, a record or a key
 //	tandem.<realm>.reg.in.queue.<node>   asks the dispatcher of the queue, see package queue
 //	tandem.<realm>.n.<node>.queue        its notices
 //	tandem.<realm>.api.<name>_all        asks all registrars, after the one that got the question was slow
-//	tandem.<realm>.n.<node>.votes        answers of registrars to the node's claims of keys
-//	tandem.<realm>.n.<node>.receipts.<id> their receipts for one report of the node
+//	tandem.<realm>.n.<node>.receipts.<id> the receipts of registrars for one report of the node
 type subjects struct{ prefix string }
 
 func newSubjects(realm string) subjects {
 	return subjects{namespace.Of(cmp.Or(realm, identity.DefaultRealm))}
 }
 
-func (s subjects) poll() string                    { return s.prefix + "events" }
-func (s subjects) locate() string                  { return s.prefix + "api.locate" }
-func (s subjects) owned() string                   { return s.prefix + "api.owned" }
-func (s subjects) work() string                    { return s.prefix + "api.work" }
-func (s subjects) runs() string                    { return s.prefix + "api.runs" }
-func (s subjects) history() string                 { return s.prefix + "api.history" }
-func (s subjects) explain() string                 { return s.prefix + "api.explain" }
-func (s subjects) explainFor() string              { return s.prefix + "api.explain-for" }
-func (s subjects) votes(node identity.UUID) string { return s.prefix + "n." + node.String() + ".votes" }
-func (s subjects) batches(node string) string      { return s.prefix + "events." + node }
+func (s subjects) poll() string               { return s.prefix + "events" }
+func (s subjects) locate() string             { return s.prefix + "api.locate" }
+func (s subjects) owned() string              { return s.prefix + "api.owned" }
+func (s subjects) work() string               { return s.prefix + "api.work" }
+func (s subjects) noQueue() string            { return s.prefix + "api.no-queue" }
+func (s subjects) history() string            { return s.prefix + "api.history" }
+func (s subjects) explain() string            { return s.prefix + "api.explain" }
+func (s subjects) explainFor() string         { return s.prefix + "api.explain-for" }
+func (s subjects) batches(node string) string { return s.prefix + "events." + node }
 func (s subjects) receipts(node identity.UUID, id string) string {
 	return s.prefix + "n." + node.String() + ".receipts." + id
 }
@@ -72,8 +70,7 @@ func (s subjects) fetch(node identity.UUID) string {
 func (s subjects) sender(subject string) string { return strings.TrimPrefix(subject, s.batches("")) }
 
 // wireVersion is the version of batches. A receiver refuses other versions, and ignores fields that
-// it does not know. A release that introduces a version reads both, and only the next release
-// writes it.
+// it does not know.
 const wireVersion = 1
 
 // A batch has a node's events with numbers above After and up to To: all that are not routine, and some that
@@ -93,39 +90,29 @@ type batch struct {
 	Direct []identity.UUID `cbor:"9,keyasint,omitempty"` // The nodes with a direct connection.
 	// Output answers question.Output.
 	Output []byte `cbor:"8,keyasint,omitempty"`
-	// Reports is set in answers about runs. Nodes of earlier releases send no reports, and must be asked.
-	Reports bool `cbor:"10,keyasint,omitempty"`
-	// A batch with a Report has nothing else but the spans of its cancels. Registrars of earlier releases take it for an
-	// empty one.
+	// A batch with a Report has nothing else.
 	Report *Report `cbor:"11,keyasint,omitempty"`
 	// IsOpener answers a question for a whole ID: the node has started that work, and all of its contexts are on
-	// Callees. Nodes of earlier releases set neither.
+	// Callees.
 	IsOpener bool            `cbor:"12,keyasint,omitempty"`
 	Callees  []identity.UUID `cbor:"13,keyasint,omitempty"`
-	// TakesCancels is set in answers to question.Cancels and question.Runs, unless the node is of an earlier release.
-	TakesCancels bool `cbor:"14,keyasint,omitempty"`
-	// RingAddr is that of a [Report], in answers about runs.
-	RingAddr string `cbor:"15,keyasint,omitempty"`
-	// Waiting answers question.Work, unless the node is of an earlier release.
-	Waiting *work.List `cbor:"16,keyasint,omitempty"`
+	// Waiting answers question.Work.
+	Waiting work.List `cbor:"16,keyasint,omitzero"`
 	// Takes is that of a [Report], in answers about runs.
 	Takes bool `cbor:"17,keyasint,omitempty"`
-	// PoolWork answers question.Pools, unless the node is of an earlier release. It has an element for each of Pools,
-	// which may be nil.
-	PoolWork []*work.Pool `cbor:"18,keyasint,omitempty"`
-	// A batch with Calls has nothing else. Registrars of earlier releases take it for an empty one.
+	// PoolWork answers question.Pools. It has an element for each of Pools.
+	PoolWork []work.Pool `cbor:"18,keyasint,omitempty"`
+	// A batch with Calls has nothing else.
 	Calls *callReport `cbor:"19,keyasint,omitempty"`
 	// Public answers question.Public.
 	Public []identity.UUID `cbor:"20,keyasint,omitempty"`
-	// Callers answers question.CallersOf, unless the node is of an earlier release.
+	// Callers answers question.CallersOf.
 	Callers *calls.Counts `cbor:"21,keyasint,omitempty"`
-	// Entity answers a question for a whole ID: the node runs that entity, which the registrars may not have yet. Earlier
-	// releases neither set nor read it.
+	// Entity answers a question for a whole ID: the node runs that entity, which the registrars may not have yet.
 	Entity identity.ActorID `cbor:"22,keyasint,omitzero"`
-	// Actors answers question.Actors, unless the node is of an earlier release.
+	// Actors answers question.Pools with the work of the other names.
 	Actors *work.Actors `cbor:"23,keyasint,omitempty"`
-	// Tails has the latest output of open runs, encoded by package runs. Such a batch has nothing else, and registrars
-	// of earlier releases take it for an empty one.
+	// Tails has the latest output of open runs, encoded by package runs. Such a batch has nothing else.
 	Tails []byte `cbor:"30,keyasint,omitempty"`
 }
 
@@ -134,11 +121,10 @@ type batch struct {
 //
 // If Running is set, it asks for the contexts that run now, their number, the pools and the direct
 // connections. The answer describes each context by an event, as if it started now. ID limits the answer to
-// the contexts that match it, and Owner to the work of that owner. Older nodes ignore both.
+// the contexts that match it, and Owner to the work of that owner.
 //
 // If Runs is set, it asks for the runs that the query selects. If Output is set, it asks for the output of
-// that run. IDs limits the answer to these runs, which older nodes ignore. Queued says that the registrar knows that
-// state.
+// that run. IDs limits the answer to these runs.
 //
 // If Cancels is set, it gives the node cancels that were kept for it.
 type question struct {
@@ -151,22 +137,18 @@ type question struct {
 	Runs   *RunQuery       `cbor:"5,keyasint,omitempty"`
 	Output identity.UUID   `cbor:"6,keyasint,omitzero"`
 	IDs    []identity.UUID `cbor:"8,keyasint,omitempty"`
-	Queued bool            `cbor:"9,keyasint,omitempty"`
 
 	Cancels []KeptCancel `cbor:"10,keyasint,omitempty"`
 
 	// Work, with Running, asks for the contexts and the waiting jobs of Owner, or of everyone.
 	Work bool `cbor:"11,keyasint,omitempty"`
 	// Pools, with Running, asks only for the pools and their work, and for the jobs of those with the name JobsOf.
-	// Older nodes ignore both.
 	Pools  bool   `cbor:"12,keyasint,omitempty"`
 	JobsOf string `cbor:"13,keyasint,omitempty"`
-	// Actors, with Pools, also asks for the work of the other names. The asker knows work.Pool.CountID. Older nodes ignore it.
-	Actors bool `cbor:"23,keyasint,omitempty"`
 
-	// Public asks which of these actors let the history keep the details of their jobs. Older nodes send no events instead.
+	// Public asks which of these actors let the history keep the details of their jobs.
 	Public []identity.ActorID `cbor:"20,keyasint,omitempty"`
-	// CallersOf asks who has called the actors with this name. Older nodes send no events instead.
+	// CallersOf asks who has called the actors with this name.
 	CallersOf string `cbor:"21,keyasint,omitempty"`
 
 	room int // How many bytes the answer may have. It is not sent.
@@ -217,8 +199,8 @@ func (b *batch) check(node string) error {
 	if err := b.Calls.check(); err != nil {
 		return err
 	}
-	for _, w := range b.PoolWork {
-		if err := checkPoolWork(w); err != nil {
+	for i := range b.PoolWork {
+		if err := checkPoolWork(&b.PoolWork[i]); err != nil {
 			return err
 		}
 	}

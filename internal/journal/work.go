@@ -24,9 +24,9 @@ func (n *Node) answerWork(owner string, room int, b *batch) {
 	if n.Waiting != nil {
 		waiting = slices.DeleteFunc(n.Waiting(), func(i work.Item) bool { return !isSelected(i.Opener, owner) })
 	}
-	b.Waiting = firstItems(waiting, maxBatch)
+	b.Waiting = *firstItems(waiting, maxBatch)
 	for len(b.Waiting.Items) > 0 && len(must.Get(encoder.Marshal(b.Waiting))) > room/2 { // The contexts get the rest.
-		halveItems(b.Waiting)
+		halveItems(&b.Waiting)
 	}
 }
 
@@ -72,15 +72,14 @@ func (l *Locator) serveWork(request []byte) []byte {
 	return must.Get(encoder.Marshal(list))
 }
 
-// actorsAmong reports which of the ids in answers are those of registered actors.
+// actorsAmong reports which of the openers in answers are registered actors.
 func (l *Locator) actorsAmong(answers []*batch) (isActor map[identity.UUID]bool) {
 	isSeen := make(map[identity.UUID]bool)
 	for _, b := range answers {
 		for i := range b.Events {
-			isSeen[b.Events[i].Actor.UUID] = true
 			isSeen[b.Events[i].Peer.UUID] = true
 		}
-		for i := 0; b.Waiting != nil && i < len(b.Waiting.Items); i++ {
+		for i := range b.Waiting.Items {
 			isSeen[b.Waiting.Items[i].Opener.UUID] = true
 		}
 	}
@@ -95,28 +94,16 @@ func (l *Locator) actorsAmong(answers []*batch) (isActor map[identity.UUID]bool)
 // workOf returns the work of owner in the answers of nodes. As in [LocateOwned], the work of an actor has no owner.
 func workOf(answers []*batch, owner string, isActor map[identity.UUID]bool) *work.List {
 	var items []work.Item
-	var old []identity.NodeID
 	more := false
 	for _, b := range answers {
-		isOld := b.Waiting == nil
 		for i := range b.Events {
 			e := &b.Events[i]
-			// Nodes of earlier releases also answer with requests, the contexts of services, and everyone's work.
-			isRequest := e.Context == identity.UUID{}
-			isOfService := isOld && !isActor[e.Actor.UUID]
-			if isRequest || isOfService || !isSelected(e.Peer, owner) {
-				continue
-			}
 			items = append(items, work.Item{
 				Opener: e.Peer, Actor: e.Actor, Endpoint: e.Endpoint, Context: e.Context, Since: e.Time,
 				IsCanceled: !e.Canceller.IsZero(), ByActor: isActor[e.Peer.UUID],
 			})
 		}
 		more = more || b.Running > len(b.Events)
-		if isOld {
-			old = append(old, b.Node)
-			continue
-		}
 		more = more || b.Waiting.More
 		for _, i := range b.Waiting.Items {
 			if i.Opener.Node.UUID == b.Node.UUID && isJSONTime(i.Since) { // A node speaks only for itself.
@@ -127,9 +114,6 @@ func workOf(answers []*batch, owner string, isActor map[identity.UUID]bool) *wor
 	items = slices.DeleteFunc(items, func(i work.Item) bool { return owner != "" && i.ByActor })
 	list := firstItems(items, maxWork)
 	list.More = list.More || more
-	if len(old) > 0 {
-		list.Doubt = "nodes of earlier releases do not report their waiting jobs: " + someNodes(old)
-	}
 	return list
 }
 

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -11,29 +10,26 @@ import (
 
 func TestWork_takesFromEachNodeWhatItMaySay(t *testing.T) {
 	t.Parallel()
-	old := identity.NodeID{Name: "old", UUID: identity.New()}
+	other := identity.NodeID{Name: "other", UUID: identity.New()}
 	current := identity.NodeID{Name: "current", UUID: identity.New()}
 	on := func(node identity.NodeID, name string) identity.ActorID {
 		return identity.ActorID{Name: name, UUID: identity.New(), Node: node}
 	}
-	pool, alice := on(old, "pool"), on(current, "alice/x")
+	pool, alice := on(other, "pool"), on(current, "alice/x")
 	now := time.Now()
 	list := workOf([]*batch{
-		{Node: current, Waiting: &work.List{Items: []work.Item{
+		{Node: current, Waiting: work.List{Items: []work.Item{
 			{Opener: alice, Actor: identity.ActorID{Name: "pool"}, Since: now},
-			{Opener: on(old, "alice"), Actor: identity.ActorID{Name: "of another node"}, Since: now},
+			{Opener: on(other, "alice"), Actor: identity.ActorID{Name: "of another node"}, Since: now},
 		}}},
-		{Node: old, Running: 5, Events: []Event{
+		{Node: other, Running: 5, Events: []Event{
 			{Actor: pool, Peer: alice, Context: identity.New(), Time: now.Add(time.Second)},
-			{Actor: pool, Peer: on(current, "bob"), Context: identity.New()},
-			{Actor: on(old, "service"), Peer: alice, Context: identity.New()},
-			{Actor: pool, Peer: alice}, // A request.
 		}},
 	}, "alice", map[identity.UUID]bool{pool.UUID: true})
 	if len(list.Items) != 2 || list.Items[0].IsWaiting() || !list.Items[1].IsWaiting() || list.Items[1].Actor.Name != "pool" {
 		t.Errorf("got %+v, want a context of alice and then her waiting job", list.Items)
 	}
-	if !list.More || !strings.HasSuffix(list.Doubt, "their waiting jobs: old") {
+	if !list.More || list.Doubt != "" {
 		t.Errorf("more: %t, doubt: %q", list.More, list.Doubt)
 	}
 }
@@ -44,7 +40,7 @@ func TestWork_ofAnOwnerLacksThatOfAnActorWithTheSameName(t *testing.T) {
 	actor := identity.ActorID{Name: "alice", UUID: identity.New(), Node: node}
 	answers := []*batch{{
 		Node: node, Events: []Event{{Peer: actor, Context: identity.New()}},
-		Waiting: &work.List{Items: []work.Item{{Opener: actor, Since: time.Now()}}},
+		Waiting: work.List{Items: []work.Item{{Opener: actor, Since: time.Now()}}},
 	}}
 	for owner, want := range map[string]int{"": 2, "alice": 0} {
 		if list := workOf(answers, owner, map[identity.UUID]bool{actor.UUID: true}); len(list.Items) != want {

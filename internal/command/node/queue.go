@@ -50,11 +50,7 @@ runs will be settled. Through a gateway, the token needs the scope observe.
 			if err != nil {
 				return err
 			}
-			list, err := listQueues(status, *byFunction)
-			if err != nil {
-				return err
-			}
-			if err := out.Print(cmd.OutOrStdout(), list); err != nil {
+			if err := out.Print(cmd.OutOrStdout(), listQueues(status, *byFunction)); err != nil {
 				return err
 			}
 			for _, problem := range status.Problems() {
@@ -68,17 +64,13 @@ runs will be settled. Through a gateway, the token needs the scope observe.
 	return cmd
 }
 
-// listQueues returns status for printing. It fails if the functions are wanted and unknown, since an empty list would say
-// that nothing waits.
-func listQueues(status queue.Status, byFunction bool) (cli.Tabular, error) {
+// listQueues returns status for printing.
+func listQueues(status queue.Status, byFunction bool) cli.Tabular {
 	list := queueList{API: cli.API, Status: status}
-	switch {
-	case !byFunction:
-		return list, nil
-	case !status.CountsFunctions:
-		return nil, errNoFunctions
+	if byFunction {
+		return functionQueueList(list)
 	}
-	return functionQueueList(list), nil
+	return list
 }
 
 // A queueList describes the queues, with the methods that package cli needs to print it.
@@ -88,14 +80,10 @@ type queueList api.Queues
 func (l queueList) Table() cli.Table {
 	t := cli.Table{Header: []string{"ACTOR", "WAITING", "READY", "HELD", "RUNNING", "OLDEST", "POOLS", "FAILING", "SINCE", "UNKNOWN", "BEHIND", "LATER"}, Wide: 4}
 	for _, q := range l.Queues {
-		var unknown, behind string
-		if l.CountsUnknown {
-			unknown, behind = strconv.Itoa(q.Unknown), strconv.Itoa(q.Behind)
-		}
 		t.Rows = append(t.Rows, []string{
 			squeeze(q.Actor), strconv.Itoa(q.Waiting), strconv.Itoa(q.Ready), strconv.Itoa(q.Held), strconv.Itoa(q.Running),
 			cli.Ago(time.Now(), q.Oldest), strconv.Itoa(q.Actors), squeeze(strings.Join(q.Failing, ",")), cli.Moment(q.Oldest),
-			unknown, behind, strconv.Itoa(q.Later),
+			strconv.Itoa(q.Unknown), strconv.Itoa(q.Behind), strconv.Itoa(q.Later),
 		})
 	}
 	return t

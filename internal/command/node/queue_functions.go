@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"iter"
 	"strconv"
 	"time"
@@ -9,9 +8,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
-
-var errNoFunctions = errors.New("the servers do not count the queued runs of each function: " +
-	"upgrade all servers and gateways; without --functions, the counts are for each pool")
 
 // A functionQueueList is a queueList that is printed by function.
 type functionQueueList queueList

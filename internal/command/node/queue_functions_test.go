@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -9,18 +8,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
-func TestQueue_listsFunctionsOnlyIfTheyAreCounted(t *testing.T) {
+func TestQueue_listsFunctions(t *testing.T) {
 	t.Parallel()
 	status := queue.Status{Queues: []queue.Queue{{Actor: "app", Waiting: 9}}}
-	if _, err := listQueues(status, true); !errors.Is(err, errNoFunctions) {
-		t.Errorf("with servers that count no functions: %v", err)
-	}
-	status.CountsFunctions = true
 	status.Queues[0].Functions = []queue.FunctionQueue{{Function: "idle"}, {Function: "mail", Waiting: 9, Ready: 4, Later: 3, Held: 2, Running: 1}}
-	list, err := listQueues(status, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	list := listQueues(status, true)
 	var got []string
 	for _, row := range list.Table().Rows {
 		got = append(got, strings.Join(row[:7], " "))

@@ -114,16 +114,6 @@ func TestTop_showsUnknownRunsIn80Columns(t *testing.T) {
 	}
 }
 
-func TestQueue_showsNoZeroThatWasNotCounted(t *testing.T) {
-	t.Parallel()
-	for isCounted, want := range map[bool]string{true: "0,0", false: ","} {
-		row := queueList{Status: queue.Status{CountsUnknown: isCounted, Queues: make([]queue.Queue, 1)}}.Table().Rows[0]
-		if got := strings.Join(row[len(row)-3:len(row)-1], ","); got != want {
-			t.Errorf("counted %t: UNKNOWN and BEHIND are %q, want %q", isCounted, got, want)
-		}
-	}
-}
-
 func TestTop_showsDrainingNodes(t *testing.T) {
 	s := snapshot{nodes: httpapi.Nodes{Nodes: []discovery.NodeRecord{
 		{Node: identity.NodeID{Name: "a"}, State: discovery.StateUp},

@@ -95,7 +95,7 @@ func TestLineage_needsOnlyTheNodeOfItsJob(t *testing.T) {
 	inScene(t, func(s *scene) {
 		other := s.network.Node("other")
 		// The registrar of this cluster cannot search for ids.
-		locator := journal.Locator{Bus: queue.ClientOf(s.far.Internal(door.Key{}).Journal()).Bus, Known: func() ([]identity.NodeID, []identity.ActorID) {
+		locator := journal.Locator{Bus: queue.ClientOf(s.far.Internal(door.Key{}).Journal()).Bus, Match: func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
 			return []identity.NodeID{s.far.ID().Node, other.ID().Node}, nil
 		}}
 		stop, err := locator.Serve()

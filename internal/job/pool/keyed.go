@@ -126,7 +126,7 @@ func (k *Keyed) Close(ctx context.Context, why error) error {
 func (k *Keyed) ReportAs(actor identity.ActorID, n *cluster.Node) {
 	k.host.Store(&actor)
 	// The concurrency is 1, because the worker of a key runs one job at a time.
-	removeFromJournal := n.Internal(door.Key{}).Journal().AddPoolWork(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
+	removeFromJournal := n.Internal(door.Key{}).Journal().AddPool(actor.UUID, func() journal.Pool { return k.Stats().report(actor, 1) }, k.describeWork)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.removeFromJournal = removeFromJournal

@@ -21,7 +21,7 @@ type reporter struct {
 // ReportAs adds the state of the pool, and how its workers end, to the journal of n until
 // Close. actor is the pool's actor on n.
 func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
-	removeFromJournal := n.Internal(door.Key{}).Journal().AddPoolWork(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
+	removeFromJournal := n.Internal(door.Key{}).Journal().AddPool(actor.UUID, func() journal.Pool { return p.Stats().report(actor, p.config().Concurrency) }, p.describeWork)
 	p.mu.Lock()
 	previous := p.reporter.removeFromJournal
 	p.reporter = reporter{n.Internal(door.Key{}).Journal(), n, actor, removeFromJournal}

@@ -19,8 +19,6 @@ const (
 	MaxAdds = 256
 	// maxAddsBytes keeps one message from filling a round of the dispatcher, or a slow link.
 	maxAddsBytes = 256 << 10
-	// addsLevel is the lowest [Level] that knows [Adds].
-	addsLevel = 5
 )
 
 // Adds has several starts. The dispatcher handles them in their order and in one commit, and answers each with an [Added].
@@ -66,16 +64,13 @@ func (a *Added) answerTo(add *Add) (Answer, error) {
 	return answer, nil
 }
 
-// knowsAdds reports whether the dispatcher that has answered last knows [Adds].
-func (c *Client) knowsAdds() bool { return c.level.Load() >= addsLevel }
-
 // hasRoom reports whether a message whose starts have size bytes can take the further start add. The first always fits.
 func (c *Client) hasRoom(r *Adds, size int, add EncodedAdd) bool {
 	most := min(maxAddsBytes, c.Bus.MaxPayload()/2) // The other half is a margin.
 	return len(r.All) == 0 || len(r.All) < MaxAdds && size+len(add) <= most
 }
 
-// tryAdds sends r once. An earlier dispatcher takes it for a ping, so an answer without the starts counts as none.
+// tryAdds sends r once. An answer without the starts counts as none.
 func (c *Client) tryAdds(ctx context.Context, r *Adds) ([]Added, error) {
 	a, err := c.Try(ctx, r)
 	isCut := r.InOrder && len(a.Added) > 0 && len(a.Added) < len(r.All)
@@ -87,11 +82,11 @@ func (c *Client) tryAdds(ctx context.Context, r *Adds) ([]Added, error) {
 
 // TryInOrder sends one message with as many of adds as fit, and returns the runs of the first ones. It ends before the
 // first that has no run, for which [Client.Ask] tells why. isUnsure says that the runs of the other starts may exist,
-// too. An earlier dispatcher gets nothing.
+// too.
 func (c *Client) TryInOrder(ctx context.Context, adds []*Add) (runs []*journal.Run, isUnsure bool, err error) {
 	finding, stop := lag.WithTimeout(ctx, askTimeout)
 	defer stop()
-	if err := c.Find(finding); err != nil || !c.knowsAdds() {
+	if err := c.Find(finding); err != nil {
 		return nil, false, err
 	}
 	r, size := &Adds{InOrder: true}, 0

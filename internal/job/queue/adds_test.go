@@ -26,7 +26,7 @@ func TestTryInOrder_returnsTheRunsOfTheFirstStarts(t *testing.T) {
 				record := journal.RunRecord{Run: journal.Run{ID: identity.New(), Label: label}}
 				adds = append(adds, &queue.Add{Record: record, Waiting: queue.Waiting{Request: make([]byte, size)}})
 			}
-			got, isUnsure, err := clientOf(t, &slowQueue{level: queue.Level, maxPayload: 7 * size}).TryInOrder(t.Context(), adds)
+			got, isUnsure, err := clientOf(t, &slowQueue{maxPayload: 7 * size}).TryInOrder(t.Context(), adds)
 			if len(got) != c.want || isUnsure || err != nil {
 				t.Fatalf("%s: got %d runs, %t, %v; want %d", name, len(got), isUnsure, err, c.want)
 			}

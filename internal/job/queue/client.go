@@ -57,9 +57,8 @@ func Unmarshal(data []byte, v any) error { return decoder.Unmarshal(data, v) }
 
 // Errors of a [Client].
 var (
-	// ErrNoQueue says that the registrars keep no queue, like one in a user's program, or that their dispatcher is
-	// too old to be used. Nothing has changed.
-	ErrNoQueue = errors.New("registrars of earlier releases keep no queue; update all registrars")
+	// ErrNoQueue says that the registrar keeps no queue, like that of package clustertest by default. Nothing has changed.
+	ErrNoQueue = errors.New("the cluster keeps no queue")
 	// ErrNoDispatcher says that no registrar serves the queue now. Nothing has changed.
 	ErrNoDispatcher error = unreachableError("no registrar serves the queue; more than half of them must run and be able to save it, or one must reach their database")
 	// ErrUnanswered says that a request has been sent, and may have been carried out.
@@ -145,10 +144,10 @@ type Client struct {
 	Realm string
 	Node  identity.UUID // The sender. It is zero for a registrar.
 
-	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
-	level    atomic.Int64              // That of the last answer.
-	sharing  sharing
-	passed   passedNames
+	answered    atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
+	hasAnswered atomic.Bool
+	sharing     sharing
+	passed      passedNames
 }
 
 // Ask sends r to the dispatcher, and retries until it gets an answer or askTimeout passes. A refusal is returned as a
@@ -197,9 +196,6 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 		timeout += Park
 	}
 	a, err = c.send(ctx, r, timeout)
-	if oversize.IsUnsent(err) && c.shorten(r) {
-		a, err = c.send(ctx, r, timeout)
-	}
 	if err != nil && !oversize.Is(err) {
 		// Forget the last answer, so that the next request pings first.
 		c.answered.Store(nil)
@@ -211,9 +207,8 @@ func (c *Client) Try(ctx context.Context, r Request) (a Answer, err error) {
 	return a, err
 }
 
-// send does one round trip, and records when the dispatcher last answered. It rejects an answer from a dispatcher that
-// is too old for this release. It also rejects an answer to an exchange that is read after the
-// deadline, because its assignments may be stale.
+// send does one round trip, and records when the dispatcher last answered. It rejects an answer to an exchange that is
+// read after the deadline, because its assignments may be stale.
 func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a Answer, err error) {
 	ctx, stop := lag.WithTimeout(ctx, timeout)
 	defer stop()
@@ -228,12 +223,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	if err != nil {
 		return a, err
 	}
-	// Level is the protocol version. The outcome is uncertain, because a newer dispatcher may have replaced the old one
-	// meanwhile, and may also have received r and carried it out.
-	if a.Level < minLevel {
-		return a, ErrUnanswered
-	}
-	c.level.Store(int64(a.Level))
+	c.hasAnswered.Store(true)
 	c.answered.Store(new(time.Now()))
 	return a, nil
 }
@@ -242,7 +232,7 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 // change, because they could not tell whether an unanswered change was made. A recent answer saves the ping. The
 // timeout of the pings grows to allow for slow links, and a ping that fails early is followed by a pause.
 //
-// Find returns [ErrNoQueue] if the registrars have no usable queue, and [ErrNoDispatcher] if the bus is closed or ctx
+// Find returns [ErrNoQueue] if the registrars have no queue, and [ErrNoDispatcher] if the bus is closed or ctx
 // is done. ctx must have a deadline.
 func (c *Client) Find(ctx context.Context) error {
 	if c.HasDispatcher() && ctx.Err() == nil {
@@ -270,41 +260,11 @@ func (c *Client) HasDispatcher() bool {
 	return at != nil && time.Since(*at) < trustFor
 }
 
-// hasRegistrarWithoutQueue reports whether a registrar answers, although none listens to requests about the queue. A
-// dispatcher whose protocol version is too old counts as none, because the error for its answers matches
-// [fault.ErrUnreachable], too.
+// hasRegistrarWithoutQueue reports whether a registrar says that it keeps no queue.
 func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 	ctx, stop := lag.WithTimeout(ctx, AnswerTimeout)
 	defer stop()
-	// Any answer proves that a registrar runs, so the questions are dummies.
-	_, err := c.Bus.Request(ctx, prefix(c.Realm)+"api.runs", Marshal(journal.RunQuery{}))
-	// Some registrars, such as that of package clustertest, serve no lists of runs. Try a search for work instead.
-	if errors.Is(err, fault.ErrUnreachable) {
-		_, err = journal.LocateOwned(ctx, c.Bus, c.Realm, "nobody")
-	}
-	if err != nil {
-		return false
-	}
-	// Ping once more, because the registrar may have started after the caller's ping.
-	_, err = c.send(ctx, Ping{}, pingTimeout)
-	return errors.Is(err, fault.ErrUnreachable)
-}
-
-// shorten fits the records in r to one message of the bus, because registrars of release 0.6 take no more. It reports
-// whether r is of a kind that has records.
-func (c *Client) shorten(r Request) bool {
-	room := c.Bus.MaxPayload() - 2*MaxInline
-	switch r := r.(type) {
-	case *Add:
-		r.Record.Fit(room)
-	case *Exchange:
-		for i := range r.Ended {
-			r.Ended[i].Fit(room)
-		}
-	default:
-		return false
-	}
-	return true
+	return journal.LacksQueue(ctx, c.Bus, c.Realm)
 }
 
 // Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise

@@ -161,4 +161,4 @@ func (c *Client) fetchPiece(ctx context.Context, f FetchPiece) (*Piece, error) {
 }
 
 // HasAnswered reports whether a dispatcher has ever answered c, which proves that the cluster has a store.
-func (c *Client) HasAnswered() bool { return c.level.Load() > 0 }
+func (c *Client) HasAnswered() bool { return c.hasAnswered.Load() }

@@ -22,7 +22,7 @@ func (b *answeringBus) Request(_ context.Context, subject string, data []byte) (
 	return b.answer, nil
 }
 
-func TestDeclaration_keepsTheMessagesOfRelease060(t *testing.T) {
+func TestDeclaration_isTheMessageThatTheDispatcherReads(t *testing.T) {
 	t.Parallel()
 	d, receipt := &goworker.Declaration{Owner: "alice"}, &goworker.Receipt{Invalid: map[string]string{"mail": "typo"}}
 	var answer queue.Answer

@@ -29,7 +29,6 @@ func (q smallQueue) Request(_ context.Context, _ string, data []byte) ([]byte, e
 	if r != (queue.Ping{}) {
 		a = q.answer(r)
 	}
-	a.Level = queue.Level
 	return queue.Marshal(a), err
 }
 

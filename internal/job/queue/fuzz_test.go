@@ -54,8 +54,8 @@ func FuzzRequest_survivesItsEncoding(f *testing.F) {
 		Request: []byte("request"), Limits: &queue.Limits{Timeout: time.Hour}, Plan: &queue.Plan{Retries: new(0), At: fuzzTime},
 	}}
 	want := queue.Want{Workers: 2, Defaults: map[string]runopt.Policy{"job": {Retries: 1}}}
-	for _, r := range []request050{
-		{Sent: fuzzTime, Start: &add},
+	for _, r := range []wireRequest{
+		{Sent: fuzzTime, Add: &add},
 		{Upload: &queue.Part{ID: fuzzID, Data: []byte("part")}},
 		{Exchange: &queue.Exchange{Node: fuzzNode, Wants: []queue.Want{want}, Ended: []journal.RunRecord{add.Record}}},
 		{Tree: &queue.Tree{Root: fuzzID, Cancel: &queue.Cancel{Reason: "why"}}},
@@ -87,9 +87,9 @@ func (b cannedBus) Request(context.Context, string, []byte) ([]byte, error) { re
 
 func FuzzAnswer_isNoSuccessIfRefusedOrUnreadable(f *testing.F) {
 	for _, a := range []queue.Answer{
-		{Refusal: queue.Full, Why: "full", Level: queue.Level},
-		{Level: queue.Level, Assigned: []queue.Assignment{{Run: fuzzRun}}, Left: []int{3}},
-		{Level: queue.Level, Status: &queue.Status{Queues: []queue.Queue{{Actor: "farm", Oldest: fuzzTime}}, Silent: []queue.SilentNode{{Node: fuzzNode, SettlesAt: fuzzTime}}}},
+		{Refusal: queue.Full, Why: "full"},
+		{Assigned: []queue.Assignment{{Run: fuzzRun}}, Left: []int{3}},
+		{Status: &queue.Status{Queues: []queue.Queue{{Actor: "farm", Oldest: fuzzTime}}, Silent: []queue.SilentNode{{Node: fuzzNode, SettlesAt: fuzzTime}}}},
 	} {
 		f.Add(queue.Marshal(a))
 	}
@@ -100,7 +100,7 @@ func FuzzAnswer_isNoSuccessIfRefusedOrUnreadable(f *testing.F) {
 		c := queue.Client{Bus: cannedBus{answer: data}}
 		got, err := c.Try(t.Context(), queue.StatusQuery{})
 		switch {
-		case !isRead || sent.Level < 4: // That of release 0.6.0.
+		case !isRead:
 			if !errors.Is(err, queue.ErrUnanswered) {
 				t.Errorf("got %v, want ErrUnanswered", err)
 			}

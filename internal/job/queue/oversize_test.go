@@ -12,12 +12,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
-// An oldQueue is a bus with 64 KB and a dispatcher of release 0.6, which takes no larger request. Its status is too large.
-type oldQueue struct{ journal.Bus }
+// A narrowQueue is a bus that takes no request above 64 KB. The status of its dispatcher is too large.
+type narrowQueue struct{ journal.Bus }
 
-func (oldQueue) MaxPayload() int { return 64 << 10 }
+func (narrowQueue) MaxPayload() int { return 64 << 10 }
 
-func (q oldQueue) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
+func (q narrowQueue) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
 	if len(data) > q.MaxPayload() {
 		return nil, &fault.TooLarge{Size: len(data), Limit: q.MaxPayload()}
 	}
@@ -25,25 +25,13 @@ func (q oldQueue) Request(_ context.Context, _ string, data []byte) ([]byte, err
 	if _, isStatus := r.(queue.StatusQuery); isStatus {
 		return nil, oversize.ErrAnswer
 	}
-	return queue.Marshal(queue.Answer{Level: 4}), nil
-}
-
-func TestAsk_shortensRecordsForRelease06(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c, large := &queue.Client{Bus: oldQueue{}}, journal.RunRecord{Args: make([]byte, 64<<10)}
-		for _, r := range []queue.Request{&queue.Add{Record: large}, &queue.Exchange{Ended: []journal.RunRecord{large}}} {
-			if _, err := c.Ask(t.Context(), r); err != nil {
-				t.Errorf("%T: %v", r, err)
-			}
-		}
-	})
+	return queue.Marshal(queue.Answer{}), nil
 }
 
 func TestAsk_blamesNoServerForASize(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := &queue.Client{Bus: oldQueue{}}
+		c := &queue.Client{Bus: narrowQueue{}}
 		_, ofAnswer := c.Status(t.Context())
 		_, ofRequest := c.Ask(t.Context(), make(queue.Forecast, 10_000))
 		for _, err := range []error{ofAnswer, ofRequest} {

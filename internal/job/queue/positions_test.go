@@ -21,7 +21,7 @@ func TestPositions_keepOnePositionOfAFewStores(t *testing.T) {
 			t.Errorf("position %d has the commit %d, want %d", i, got, want)
 		}
 	}
-	var old Position // As release 0.6.0 reads it.
+	var old Position // A stored Position is the head of Positions.
 	if err := Unmarshal(Marshal(all), &old); err != nil || old != all.Position {
 		t.Errorf("got %+v, %v", old, err)
 	}

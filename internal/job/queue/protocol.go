@@ -4,8 +4,7 @@
 // answers. It sends a [Notice] to the nodes that could do waiting work, and these ask for runs with an [Exchange] when
 // they have reserved workers. Package dispatch has the rules.
 //
-// The protocol is permanent. The services of users speak it, and may stay at any release since 0.6.0. So a message may
-// get further keys, but no key may change its meaning, and the dispatcher must go on serving nodes that lack the new ones.
+// Processes with the same protocol number mix. So a message may get further keys, but no key may change its meaning.
 package queue
 
 import (
@@ -38,18 +37,10 @@ const (
 	ReturnVersionStep = 3 // The node has returned it.
 )
 
-// Level is the version of the protocol that each answer states. It is 4 in release 0.6.0, 3 in 0.5.0, and zero before.
-const Level = 5
-
-// minLevel is the lowest level whose answers a client accepts. An older dispatcher ignores requests and options that it
-// does not know, and its answer would look like a success.
-const minLevel = 4
-
-// An Answer answers a [Request]. Key 13 is retired.
+// An Answer answers a [Request]. Keys 13 and 15 are retired.
 type Answer struct {
 	Refusal Refusal `cbor:"1,keyasint,omitempty"`
-	Why     string  `cbor:"2,keyasint,omitempty"`  // The text of the refusal.
-	Level   int     `cbor:"15,keyasint,omitempty"` // That of the dispatcher.
+	Why     string  `cbor:"2,keyasint,omitempty"` // The text of the refusal.
 
 	Run        *journal.Run    `cbor:"3,keyasint,omitempty"`  // After Add, Await, and the Cancel of one run.
 	Count      int             `cbor:"4,keyasint,omitempty"`  // How many runs a Cancel or a Release has changed.
@@ -146,7 +137,7 @@ type Waiting struct {
 	Unattended time.Duration `cbor:"5,keyasint,omitempty"`  // How long the run may wait without a reader. Zero means forever.
 	Replace    bool          `cbor:"6,keyasint,omitempty"`  // It cancels the older runs of its group.
 	AtOnce     int           `cbor:"7,keyasint,omitempty"`  // The limit of its batch, unless that has been changed.
-	Limits     *Limits       `cbor:"12,keyasint,omitempty"` // Nil if release 0.4 has written the entry.
+	Limits     *Limits       `cbor:"12,keyasint,omitempty"` // It may be nil in a stored entry.
 	Gateway    string        `cbor:"30,keyasint,omitempty"` // As in an [Await], for the client that has queued the run.
 	Plan       *Plan         `cbor:"13,keyasint,omitempty"`
 	Kind       runopt.Kind   `cbor:"20,keyasint,omitempty"`
@@ -204,7 +195,7 @@ type Pool struct {
 	Private    bool     `cbor:"5,keyasint,omitempty"` // It keeps arguments out of the history.
 	MaxQueued  int      `cbor:"6,keyasint,omitempty"` // How many runs may wait. Zero sets no limit.
 	OwnerBytes int      `cbor:"7,keyasint,omitempty"` // The same for the bytes of the runs of one owner.
-	Node       string   `cbor:"8,keyasint,omitempty"` // The name of its node. It is empty if release 0.4 has stored it.
+	Node       string   `cbor:"8,keyasint,omitempty"` // The name of its node. It may be empty in a stored note.
 
 	Schedules map[string]PoolSchedule `cbor:"-"` // By endpoint. They travel in a [Declared].
 	Owner     string                  `cbor:"-"` // That of Schedules. If empty, it is the [AppOwner].
@@ -266,7 +257,7 @@ type Exchange struct {
 	Input *Input `cbor:"51,keyasint,omitempty"`
 }
 
-// A Want asks for runs of a subqueue, for which an actor has reserved workers.
+// A Want asks for runs of a subqueue, for which an actor has reserved workers. Keys 9 and 13 are retired.
 type Want struct {
 	Subqueue  Subqueue         `cbor:"1,keyasint"`
 	Actor     identity.ActorID `cbor:"2,keyasint"`
@@ -279,17 +270,12 @@ type Want struct {
 	// Enforces decides the limits of each assigned run, which the node must then enforce. If it is nil, the
 	// actor gets no run that needs a lease.
 	Enforces *Enforcement `cbor:"8,keyasint,omitempty"`
-	// Plans has no meaning. Services of release 0.6.0 set it, so its key stays taken.
-	Plans bool `cbor:"9,keyasint,omitempty"`
 	// Defaults has the policies that the functions among Endpoints declare.
 	Defaults map[string]runopt.Policy `cbor:"10,keyasint,omitempty"`
 	// IsFull says that a limit of the node allows no further run of the subqueue. The node repeats it while that holds.
 	IsFull bool `cbor:"11,keyasint,omitempty"`
 	// IsCordoned says that the cause of IsFull is the cordon of the machine.
 	IsCordoned bool `cbor:"12,keyasint,omitempty"`
-	// Entities says that Actor is the host of a kind, and that the node finds the entity of each run itself. Without
-	// it, a dispatcher of release 0.6.0 withholds the runs of entities.
-	Entities bool `cbor:"13,keyasint,omitempty"`
 	// Reloads and CodeHash are those of the actor's [Code]. IsReloading says that new workers are starting.
 	Reloads     int    `cbor:"60,keyasint,omitempty"`
 	IsReloading bool   `cbor:"61,keyasint,omitempty"`
@@ -366,15 +352,11 @@ type Status struct {
 	Unknown int          `json:"unknown,omitempty" cbor:"16,keyasint,omitempty" doc:"Runs whose nodes do not answer, also those that were never queued."`
 	Silent  []SilentNode `json:"silent,omitempty" cbor:"17,keyasint,omitempty" doc:"Those nodes, at most 256. The one that has been silent longest is first."`
 
-	CountsUnknown bool `json:"counts_unknown" cbor:"18,keyasint,omitempty" doc:"Whether a missing unknown, silent or behind means none. Release 0.4 does not count these."`
-
 	Hold Hold `json:"hold,omitzero" cbor:"20,keyasint,omitzero" doc:"The latest cause of a hold, while runs are on hold."`
 
-	Schedules *FailingSchedules `json:"-" cbor:"21,keyasint,omitempty"` // Nil in a sample, and from release 0.5.0.
+	Schedules *FailingSchedules `json:"-" cbor:"21,keyasint,omitempty"` // Nil in a sample.
 
 	Suspect SuspectSchedules `json:"suspect_schedules,omitzero" cbor:"22,keyasint,omitzero" doc:"The schedules whose cron expressions need review."`
-
-	CountsFunctions bool `json:"counts_functions" cbor:"30,keyasint,omitempty" doc:"Whether the queues list their functions. Release 0.6.0 does not."`
 }
 
 // A Queue describes the queued runs of one name.

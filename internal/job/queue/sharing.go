@@ -60,9 +60,6 @@ func newSharedMessage() *sharedMessage {
 
 // tryShared is like [Client.Try], but add may share its message.
 func (c *Client) tryShared(ctx context.Context, add *Add) (Answer, error) {
-	if !c.knowsAdds() {
-		return c.Try(ctx, add)
-	}
 	if request, ok := c.sharing.goesAlone(); ok {
 		defer c.sendNext(request, 1)
 		return c.Try(ctx, add)

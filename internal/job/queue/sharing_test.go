@@ -19,11 +19,10 @@ import (
 // and loses a lone one with the label "lost".
 type slowQueue struct {
 	journal.Bus
-	level, maxPayload int
+	maxPayload int
 
-	mu      sync.Mutex
-	counts  []int // Of the starts in each message that it has understood.
-	strange int   // How many messages it has taken for pings, because its level is too low.
+	mu     sync.Mutex
+	counts []int // Of the starts in each message that it has understood.
 }
 
 func (q *slowQueue) MaxPayload() int { return q.maxPayload }
@@ -43,13 +42,11 @@ func (q *slowQueue) Request(ctx context.Context, _ string, data []byte) ([]byte,
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a := queue.Answer{Level: q.level}
+	a := queue.Answer{}
 	if add, ok := r.(*queue.Add); ok {
 		a.Run, q.counts = new(add.Queued()), append(q.counts, 1)
 	}
-	if adds, ok := r.(*queue.Adds); ok && q.level < 5 {
-		q.strange++
-	} else if ok {
+	if adds, ok := r.(*queue.Adds); ok {
 		q.counts = append(q.counts, len(adds.All))
 		for _, data := range adds.All {
 			var add queue.Add
@@ -108,18 +105,15 @@ func clientOf(t *testing.T, q *slowQueue) *queue.Client {
 func TestStarts_shareMessagesAsFarAsTheyMay(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		level, laterLevel, maxPayload int
-		least, most                   int // Starts in the largest message.
+		maxPayload  int
+		least, most int // Starts in the largest message.
 	}{
-		"today":         {queue.Level, queue.Level, 1 << 20, queue.MaxAdds, queue.MaxAdds},
-		"a small bus":   {queue.Level, queue.Level, 32 << 10, 2, 100},
-		"release 0.6.0": {4, 4, 1 << 20, 1, 1},
-		"a rollback":    {queue.Level, 4, 1 << 20, 1, 1},
+		"a usual bus": {1 << 20, queue.MaxAdds, queue.MaxAdds},
+		"a small bus": {32 << 10, 2, 100},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			q := &slowQueue{level: tt.level, maxPayload: tt.maxPayload}
+			q := &slowQueue{maxPayload: tt.maxPayload}
 			c := clientOf(t, q)
-			q.level = tt.laterLevel
 			var results []func() error
 			for range 300 {
 				results = append(results, startOn(t.Context(), c, ""))
@@ -136,9 +130,6 @@ func TestStarts_shareMessagesAsFarAsTheyMay(t *testing.T) {
 			if largest := slices.Max(q.counts); sum != 300 || largest < tt.least || largest > tt.most {
 				t.Errorf("%s: the messages have %v starts", name, q.counts)
 			}
-			if tt.level < queue.Level && q.strange > 0 {
-				t.Errorf("%s: the dispatcher has got %d messages that it does not know", name, q.strange)
-			}
 		})
 	}
 }
@@ -146,7 +137,7 @@ func TestStarts_shareMessagesAsFarAsTheyMay(t *testing.T) {
 func TestStarts_thatShareAMessageFailAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		q := &slowQueue{level: queue.Level, maxPayload: 1 << 20}
+		q := &slowQueue{maxPayload: 1 << 20}
 		c := clientOf(t, q)
 		ctx, cancel := context.WithCancel(t.Context())
 		lone, canceled := crowd(t.Context(), c, ""), startOn(ctx, c, "")
@@ -167,7 +158,7 @@ func TestStarts_thatShareAMessageFailAlone(t *testing.T) {
 func TestStarts_doNotWaitForALostRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := clientOf(t, &slowQueue{level: queue.Level, maxPayload: 1 << 20})
+		c := clientOf(t, &slowQueue{maxPayload: 1 << 20})
 		ctx, stop := context.WithTimeout(t.Context(), queue.AnswerTimeout/2)
 		defer stop()
 		first, leave := context.WithCancel(ctx)
@@ -193,7 +184,7 @@ func TestStarts_doNotWaitForALostRequest(t *testing.T) {
 func TestStart_thatIsTooLargeToShareIsShortenedLikeALoneOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		q := &slowQueue{level: queue.Level, maxPayload: 64 << 10}
+		q := &slowQueue{maxPayload: 64 << 10}
 		c := clientOf(t, q)
 		others := crowd(t.Context(), c, "")
 		_, err := c.Ask(t.Context(), &queue.Add{Record: journal.RunRecord{Args: make([]byte, q.maxPayload)}})

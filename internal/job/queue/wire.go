@@ -9,8 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
-// A wireRequest is a [Request] as it is sent: each kind has an optional field. Release 0.6.0 reads and writes these
-// keys, so they must not change. Key 12 is retired.
+// A wireRequest is a [Request] as it is sent: each kind has an optional field. Keys 12, 15 and 50 are retired.
 type wireRequest struct {
 	Sent     time.Time        `cbor:"1,keyasint"`
 	Add      *Add             `cbor:"2,keyasint,omitempty"`
@@ -25,8 +24,7 @@ type wireRequest struct {
 	Status   bool             `cbor:"11,keyasint,omitempty"`
 	IsSample bool             `cbor:"13,keyasint,omitempty"`
 	Claim    *journal.Claim   `cbor:"14,keyasint,omitempty"`
-	Start    *Add             `cbor:"15,keyasint,omitempty"` // The same as Add. Only release 0.5.0 sends it.
-	Adds     *Adds            `cbor:"16,keyasint,omitempty"` // Release 0.6.0 does not know it.
+	Adds     *Adds            `cbor:"16,keyasint,omitempty"`
 	Size     *Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID  `cbor:"22,keyasint,omitempty"`
@@ -43,9 +41,6 @@ type wireRequest struct {
 	Name *NameQuestion `cbor:"91,keyasint,omitempty"`
 
 	goworker.DeclarationField
-
-	// Newer wraps a request. Only release 0.6.0 sends it, but the services of users may stay at that release.
-	Newer *wireRequest `cbor:"50,keyasint,omitempty"`
 }
 
 func (Ping) putInto(*wireRequest)                 {}
@@ -76,7 +71,12 @@ func (r *NameQuestion) putInto(w *wireRequest)    { w.Name = r }
 
 // appendRequests appends a request for each field of w that is set.
 func (w *wireRequest) appendRequests(all []Request) []Request {
-	all = w.appendStarts(all)
+	if w.Add != nil {
+		all = append(all, w.Add)
+	}
+	if w.Adds != nil {
+		all = append(all, w.Adds)
+	}
 	if w.Upload != nil {
 		all = append(all, w.Upload)
 	}
@@ -138,26 +138,7 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	if w.Name != nil {
 		all = append(all, w.Name)
 	}
-	all = w.appendContentRequests(all)
-	if w.Newer != nil {
-		all = w.Newer.appendRequests(all)
-	}
-	return all
-}
-
-// appendStarts appends the requests of w that queue runs.
-func (w *wireRequest) appendStarts(all []Request) []Request {
-	if w.Add != nil {
-		all = append(all, w.Add)
-	}
-	// Release 0.5.0 may send an Add under this second key.
-	if w.Start != nil {
-		all = append(all, w.Start)
-	}
-	if w.Adds != nil {
-		all = append(all, w.Adds)
-	}
-	return all
+	return w.appendContentRequests(all)
 }
 
 // appendContentRequests appends the requests of w that are about large contents.
@@ -179,11 +160,10 @@ func EncodeRequest(r Request, sent time.Time) []byte {
 	return Marshal(w)
 }
 
-// ErrSeveralRequests is the error for a message that has more than one request. No release sends such a message.
+// ErrSeveralRequests is the error for a message that has more than one request. No client sends such a message.
 var ErrSeveralRequests = errors.New("a message to the queue may have only one request")
 
-// DecodeRequest returns the request in a message, and when it was sent. A kind that this release does not know is a
-// [Ping].
+// DecodeRequest returns the request in a message, and when it was sent. An unknown kind is a [Ping].
 func DecodeRequest(data []byte) (_ Request, sent time.Time, _ error) {
 	var w wireRequest
 	if err := Unmarshal(data, &w); err != nil {
@@ -198,14 +178,4 @@ func DecodeRequest(data []byte) (_ Request, sent time.Time, _ error) {
 	default:
 		return nil, sent, ErrSeveralRequests
 	}
-}
-
-// RequestsIn returns all requests in a message, and none for a ping. A check of rights must look at each of them,
-// because a dispatcher of release 0.5.0 carries out several requests of one message.
-func RequestsIn(data []byte) ([]Request, error) {
-	var w wireRequest
-	if err := Unmarshal(data, &w); err != nil {
-		return nil, err
-	}
-	return w.appendRequests(nil), nil
 }

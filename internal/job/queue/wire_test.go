@@ -11,8 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-// A request050 is a request to the queue as release 0.5.0 declares it.
-type request050 struct {
+// A wireRequest is a request to the queue as it is sent. Its keys must not change within one protocol number.
+type wireRequest struct {
 	Sent     time.Time              `cbor:"1,keyasint"`
 	Add      *queue.Add             `cbor:"2,keyasint,omitempty"`
 	Upload   *queue.Part            `cbor:"3,keyasint,omitempty"`
@@ -26,7 +26,6 @@ type request050 struct {
 	Status   bool                   `cbor:"11,keyasint,omitempty"`
 	IsSample bool                   `cbor:"13,keyasint,omitempty"`
 	Claim    *journal.Claim         `cbor:"14,keyasint,omitempty"`
-	Start    *queue.Add             `cbor:"15,keyasint,omitempty"`
 	Size     *queue.Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *queue.Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID        `cbor:"22,keyasint,omitempty"`
@@ -38,40 +37,40 @@ type request050 struct {
 	Declared *queue.Declared        `cbor:"41,keyasint,omitempty"`
 }
 
-func TestRequest_hasTheBytesOfThePreviousRelease(t *testing.T) {
+func TestRequest_keepsItsKeys(t *testing.T) {
 	t.Parallel()
 	add, ids := &queue.Add{Record: journal.RunRecord{Run: fuzzRun}}, []identity.UUID{fuzzID}
 	pools, declared := []queue.Pool{{Name: "farm"}}, &queue.Declared{Node: fuzzNode}
 	for _, c := range []struct {
 		request queue.Request
-		old     request050
+		message wireRequest
 	}{
-		{queue.Ping{}, request050{}},
-		{add, request050{Add: add}},
-		{&queue.Part{ID: fuzzID}, request050{Upload: &queue.Part{ID: fuzzID}}},
-		{queue.Fetch{Part: fuzzID}, request050{Fetch: fuzzID}},
-		{&queue.Exchange{Node: fuzzNode}, request050{Exchange: &queue.Exchange{Node: fuzzNode}}},
-		{queue.CancelRuns{Cancel: &queue.Cancel{Run: fuzzID}}, request050{Cancel: &queue.Cancel{Run: fuzzID}}},
-		{&queue.Await{Run: fuzzID}, request050{Await: &queue.Await{Run: fuzzID}}},
-		{queue.Declare{Pools: pools}, request050{Declare: pools}},
-		{queue.Declare{Schedules: declared}, request050{Declared: declared}},
-		{&queue.BatchChange{ID: fuzzID}, request050{Batch: &queue.BatchChange{ID: fuzzID}}},
-		{queue.Release{}, request050{Release: &queue.Selection{}}},
-		{queue.StatusQuery{}, request050{Status: true}},
-		{queue.StatusQuery{IsSample: true}, request050{Status: true, IsSample: true}},
-		{queue.ClaimKey{Claim: &journal.Claim{Run: fuzzID}}, request050{Claim: &journal.Claim{Run: fuzzID}}},
-		{&queue.Size{Jobs: 3}, request050{Size: &queue.Size{Jobs: 3}}},
-		{&queue.Gone{Node: fuzzNode}, request050{Gone: &queue.Gone{Node: fuzzNode}}},
-		{queue.Forecast(ids), request050{Forecast: ids, IsSample: true}},
-		{&queue.Tree{Root: fuzzID}, request050{Tree: &queue.Tree{Root: fuzzID}}},
-		{queue.Join{Run: &fuzzRun}, request050{Join: &fuzzRun}},
-		{&queue.Loss{Runs: ids}, request050{Loss: &queue.Loss{Runs: ids}}},
-		{queue.Waiters{{Run: fuzzID}}, request050{Waiters: []queue.Waiter{{Run: fuzzID}}, IsSample: true}},
-		{&queue.ScheduleRequest{ID: fuzzID}, request050{Schedule: &queue.ScheduleRequest{ID: fuzzID}}},
-		{queue.Declare{Pools: pools, Schedules: declared}, request050{Declare: pools, Declared: declared}},
+		{queue.Ping{}, wireRequest{}},
+		{add, wireRequest{Add: add}},
+		{&queue.Part{ID: fuzzID}, wireRequest{Upload: &queue.Part{ID: fuzzID}}},
+		{queue.Fetch{Part: fuzzID}, wireRequest{Fetch: fuzzID}},
+		{&queue.Exchange{Node: fuzzNode}, wireRequest{Exchange: &queue.Exchange{Node: fuzzNode}}},
+		{queue.CancelRuns{Cancel: &queue.Cancel{Run: fuzzID}}, wireRequest{Cancel: &queue.Cancel{Run: fuzzID}}},
+		{&queue.Await{Run: fuzzID}, wireRequest{Await: &queue.Await{Run: fuzzID}}},
+		{queue.Declare{Pools: pools}, wireRequest{Declare: pools}},
+		{queue.Declare{Schedules: declared}, wireRequest{Declared: declared}},
+		{&queue.BatchChange{ID: fuzzID}, wireRequest{Batch: &queue.BatchChange{ID: fuzzID}}},
+		{queue.Release{}, wireRequest{Release: &queue.Selection{}}},
+		{queue.StatusQuery{}, wireRequest{Status: true}},
+		{queue.StatusQuery{IsSample: true}, wireRequest{Status: true, IsSample: true}},
+		{queue.ClaimKey{Claim: &journal.Claim{Run: fuzzID}}, wireRequest{Claim: &journal.Claim{Run: fuzzID}}},
+		{&queue.Size{Jobs: 3}, wireRequest{Size: &queue.Size{Jobs: 3}}},
+		{&queue.Gone{Node: fuzzNode}, wireRequest{Gone: &queue.Gone{Node: fuzzNode}}},
+		{queue.Forecast(ids), wireRequest{Forecast: ids, IsSample: true}},
+		{&queue.Tree{Root: fuzzID}, wireRequest{Tree: &queue.Tree{Root: fuzzID}}},
+		{queue.Join{Run: &fuzzRun}, wireRequest{Join: &fuzzRun}},
+		{&queue.Loss{Runs: ids}, wireRequest{Loss: &queue.Loss{Runs: ids}}},
+		{queue.Waiters{{Run: fuzzID}}, wireRequest{Waiters: []queue.Waiter{{Run: fuzzID}}, IsSample: true}},
+		{&queue.ScheduleRequest{ID: fuzzID}, wireRequest{Schedule: &queue.ScheduleRequest{ID: fuzzID}}},
+		{queue.Declare{Pools: pools, Schedules: declared}, wireRequest{Declare: pools, Declared: declared}},
 	} {
-		c.old.Sent = fuzzTime
-		want := queue.Marshal(c.old)
+		c.message.Sent = fuzzTime
+		want := queue.Marshal(c.message)
 		if got := queue.EncodeRequest(c.request, fuzzTime); !bytes.Equal(got, want) {
 			t.Errorf("%T is encoded as %x, want %x", c.request, got, want)
 		}
@@ -80,26 +79,10 @@ func TestRequest_hasTheBytesOfThePreviousRelease(t *testing.T) {
 	}
 }
 
-func TestDecodeRequest_takesAStartForAnAdd(t *testing.T) {
+func TestMessage_withSeveralRequestsIsRefused(t *testing.T) {
 	t.Parallel()
-	add := &queue.Add{Checked: true}
-	got, _, err := queue.DecodeRequest(queue.Marshal(request050{Start: add}))
-	wantSame(t, []any{got, err}, []any{add, nil})
-}
-
-func TestDecodeRequest_unwrapsWhatRelease060HasWrapped(t *testing.T) {
-	t.Parallel()
-	add := &queue.Add{Waiting: queue.Waiting{Plan: &queue.Plan{Extras: queue.Extras{IsAfterList: true}}}}
-	got, _, err := queue.DecodeRequest(queue.Marshal(map[int]any{50: request050{Add: add}}))
-	wantSame(t, []any{got, err}, []any{add, nil})
-}
-
-func TestMessage_withSeveralRequestsIsRefusedAndHidesNone(t *testing.T) {
-	t.Parallel()
-	old := request050{Exchange: new(queue.Exchange), Cancel: &queue.Cancel{Owner: "alice"}, Schedule: new(queue.ScheduleRequest)}
-	if _, _, err := queue.DecodeRequest(queue.Marshal(old)); !errors.Is(err, queue.ErrSeveralRequests) {
+	message := wireRequest{Exchange: new(queue.Exchange), Cancel: &queue.Cancel{Owner: "alice"}, Schedule: new(queue.ScheduleRequest)}
+	if _, _, err := queue.DecodeRequest(queue.Marshal(message)); !errors.Is(err, queue.ErrSeveralRequests) {
 		t.Errorf("got %v, want ErrSeveralRequests", err)
 	}
-	got, _ := queue.RequestsIn(queue.Marshal(old))
-	wantSame(t, got, []queue.Request{old.Exchange, queue.CancelRuns{Cancel: old.Cancel}, old.Schedule})
 }

@@ -16,7 +16,7 @@ import (
 
 // Errors about the key of a [job.Spec]. Besides these, a start with a key may fail with [journal.ErrNoMajority] or
 // [journal.ErrKeyRefused]. After any of them, the request has started nothing.
-// ErrKeyInDoubt needs a claim that names no node for its run, as release 0.4 and [journal.Node.ClaimKey] store them.
+// ErrKeyInDoubt needs a claim that names no node for its run; see isBareClaim.
 var (
 	ErrKeyReused  = job.Refuse("", errors.New("the key was used for another request"))
 	ErrKeyBusy    = job.Refuse("", errors.New("the first request with this key or id is just starting its run"))
@@ -61,9 +61,6 @@ func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Sp
 	started.Holder, err = s.queueClient().Claim(ctx, claim)
 	if errors.Is(err, queue.ErrUnanswered) {
 		s.Node.Internal(door.Key{}).Journal().ReleaseKey(claim)
-	} else if errors.Is(err, queue.ErrNoQueue) {
-		// Without a dispatcher, the registrars vote on the claim. Attempt becomes zero if they store nothing.
-		started.Holder, err = s.claimByVotes(ctx, &claim)
 	}
 	// errors.As puts a refusal into the result. Any other error becomes a refusal without a code.
 	if err != nil && !errors.As(err, &started.Refused) {
@@ -73,7 +70,7 @@ func (s Starter) WithKey(ctx context.Context, node identity.NodeID, spec *job.Sp
 		return started, nil
 	}
 	run, mayExist, err := begin()
-	if !mayExist && claim.Attempt != (identity.UUID{}) {
+	if !mayExist {
 		s.Node.Internal(door.Key{}).Journal().ReleaseKey(claim)
 	}
 	return Started{Run: run}, err
@@ -187,23 +184,6 @@ func (s Starter) listAbandoned(ctx context.Context, name string, spec *job.Spec,
 		// If this fails, the next request with the key tries again.
 		_, _ = s.queueClient().Ask(ctx, add)
 	}
-}
-
-// claimByVotes reserves an idempotency key for claim.Run by a vote of the registrars. It is for a cluster without a
-// queue, such as one whose registrar is part of a Go program. It returns nil if the run may begin, and otherwise the
-// earlier reservation of the key. It updates claim.Attempt, the id of the reservation, which is zero if nothing was
-// stored.
-func (s Starter) claimByVotes(ctx context.Context, claim *journal.Claim) (*journal.Claim, error) {
-	holder, err := s.Node.Internal(door.Key{}).Journal().ClaimKey(ctx, *claim)
-	claim.Attempt = holder.Attempt
-	switch {
-	// This run won the key, or the registrars store no keys. In that case, each gateway only checks its own.
-	case holder.Run == claim.Run, errors.Is(err, journal.ErrNoHistory):
-		return nil, nil
-	case errors.Is(err, journal.ErrKeyRefused):
-		return nil, &queue.RefusedError{Refusal: queue.NoRoomForKey, Why: err.Error()}
-	}
-	return &holder, err
 }
 
 // Share is called when a start finds that a run with its idempotency key exists already. It adds that run to the

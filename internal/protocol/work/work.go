@@ -44,9 +44,3 @@ type Context struct {
 
 // A Filter reports whether a search wants a context.
 type Filter func(Context) bool
-
-// A TailKeeper is a journal.History that takes the last output of runs from their nodes.
-type TailKeeper interface {
-	// AddTails calls confirm once the report is stored. It must not block.
-	AddTails(node identity.NodeID, report []byte, confirm func())
-}

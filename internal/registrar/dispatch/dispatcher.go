@@ -254,7 +254,6 @@ func (in *inbox) put(c *call) {
 
 // answer sends an answer. If it is lost, the request is repeated.
 func (c *Config) answer(reply string, a queue.Answer) {
-	a.Level = queue.Level
 	_ = c.Bus.Publish(reply, "", queue.Marshal(a))
 }
 

@@ -198,7 +198,7 @@ func TestBatch_Q12GoesOnBesideAnUnknownRun(t *testing.T) {
 		w.live(exemptAfter - time.Second)
 		w.takes(b)
 		got := w.status()
-		if q, n := got.Queues[0], got.Silent[0]; !got.CountsUnknown || got.Unknown != 1 || q.Unknown != 1 || q.Behind != 3 || n.Node != a.Node || n.Behind != 3 || !n.SettlesAt.Equal(settles) {
+		if q, n := got.Queues[0], got.Silent[0]; got.Unknown != 1 || q.Unknown != 1 || q.Behind != 3 || n.Node != a.Node || n.Behind != 3 || !n.SettlesAt.Equal(settles) {
 			w.Errorf("the status is %+v", got)
 		}
 		w.live(time.Second)

@@ -13,8 +13,7 @@ import (
 // status describes the queue, with a row for each actor name that is known or has runs. A row has an oldest time only
 // if some waiting run is due. With isSample, status skips the costly count of live actors, and the functions.
 func (s *queueState) status(isSample bool) *queue.Status {
-	// CountsUnknown tells clients that runs on silent nodes are counted, which release 0.4 did not do.
-	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name, CountsUnknown: true}
+	status := &queue.Status{Bytes: s.bytes(), Dispatcher: s.cfg.Name}
 	status.MaxBytes, status.IsDurable = s.cfg.Room()
 	// unserved has, by actor name, the reasons why all live actors refuse some runs.
 	counts, unserved := s.order.Counts(), s.offers.unserved()

@@ -50,7 +50,6 @@ func (s *queueState) addFunctions(status *queue.Status, counts map[string]order.
 		// The limit is the highest possible if one more is too many. maxFunctions never denies a name its only row.
 		return limit > 0 && countRows(lists, limit+1) > maxFunctions
 	})
-	status.CountsFunctions = true
 	for i := range lists {
 		status.Queues[i].Functions = lists[i].rows(each)
 	}

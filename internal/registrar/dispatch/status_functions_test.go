@@ -165,7 +165,7 @@ func TestFunctions_ageOfReadyRunsIsNotHiddenByABusyGroupOrANewDispatcher(t *test
 func TestFunctions_areLeftOutOfSamples(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.add()
-		if s := w.ask(queue.StatusQuery{IsSample: true}).Status; s.CountsFunctions || s.Queues[0].Functions != nil {
+		if s := w.ask(queue.StatusQuery{IsSample: true}).Status; s.Queues[0].Functions != nil {
 			w.Errorf("a sample has functions: %+v", s)
 		}
 	})

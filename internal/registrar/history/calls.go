@@ -40,7 +40,7 @@ const (
 )
 
 // AddCall buffers the record of a failed call for storing. source names the call's owner and function, and sources
-// share the buffer fairly. It implements [journal.CallKeeper]. The id of the stored entry is derived from that of the
+// share the buffer fairly. It implements [journal.History]. The id of the stored entry is derived from that of the
 // call, which must be a UUIDv7 with a timestamp. Any other call is dropped, because its entry could collide with that
 // of a run or of other stored state.
 func (h *History) AddCall(source string, r *journal.RunRecord) {
@@ -52,7 +52,7 @@ func (h *History) AddCall(source string, r *journal.RunRecord) {
 	h.calls.Add(source, r, r.Size())
 }
 
-// CountDroppedCalls implements [journal.CallKeeper].
+// CountDroppedCalls implements [journal.History].
 func (h *History) CountDroppedCalls(n uint64) { h.droppedByNodes.Add(n) }
 
 // droppedCalls returns how many failed calls this registrar or the nodes have dropped since it has started.
@@ -223,8 +223,7 @@ func (find runFinder) withCalls(h *History, q journal.RunQuery) (journal.RunList
 	slices.SortStableFunc(list.Runs, func(a, b journal.Run) int { return sortIDs.Compare(b.ID, a.ID) })
 	list.More = list.More || more || len(list.Runs) > q.Limit
 	list.Runs = list.Runs[:min(len(list.Runs), q.Limit)]
-	// Doubt says why the list may be incomplete, and HasCalls that calls were searched too.
-	list.Doubt, list.HasCalls = cmp.Or(list.Doubt, uncertain.Reason(h.uncertainAfter(err))), true
+	list.Doubt = cmp.Or(list.Doubt, uncertain.Reason(h.uncertainAfter(err)))
 	return list, sortIDs
 }
 

@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -17,7 +16,7 @@ import (
 // maxReceipts is how many reports wait for their receipts. Their nodes repeat further ones.
 const maxReceipts = 256
 
-// GiveReceipt implements [journal.ReceiptGiver].
+// GiveReceipt implements [journal.History].
 func (h *History) GiveReceipt(from identity.NodeID, r *journal.Report, send func(journal.Receipt)) {
 	chans.TrySend(h.receipts, func() { h.giveReceipt(from, r, send) })
 }
@@ -31,8 +30,7 @@ func (h *History) giveReceipt(from identity.NodeID, r *journal.Report, send func
 	if h.checkSameStore() != nil {
 		return
 	}
-	// All registrars share the store, so the node needs no receipt from the others.
-	receipt := journal.Receipt{Registrar: h.cfg.Self.ID, Voters: 1}
+	var receipt journal.Receipt
 	entries := entriesOf(r)
 	// The dispatcher must also track runs that started without the queue. This marks their node, so that a later check
 	// passes them on. It is deferred so that the store gets them first.
@@ -86,17 +84,12 @@ func isLostOn(node identity.NodeID, e *store.Entry) bool {
 }
 
 // deliverCancels sends a node the cancels that were stored while it was unreachable. They are deleted once the node
-// answers, even if it is too old to apply them. After an error, they stay for the next try.
+// answers. After an error, they stay for the next try.
 func (h *History) deliverCancels(node identity.NodeID) {
 	h.releaseCancels(node.UUID, func(cancels []journal.KeptCancel) bool {
 		ctx, stop := context.WithTimeout(h.lifetime, watchEvery)
 		defer stop()
-		isTaken, err := h.collector.DeliverCancels(ctx, node.UUID, cancels)
-		if err == nil && !isTaken {
-			// Log: A node that missed cancels is back, but its release is too old to take them. Cancel its runs again.
-			h.log.Warn("kept cancels not delivered", slog.String("node", node.String()), slog.Int("cancels", len(cancels)))
-		}
-		return err == nil
+		return h.collector.DeliverCancels(ctx, node.UUID, cancels) == nil
 	})
 }
 

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -41,19 +40,16 @@ func (h *History) subject(registrar identity.UUID) string {
 
 // serveOrigin subscribes to the requests in which other registrars ask which store this one uses. The answer is the
 // identity (origin) of its database as a text, or an empty map for a file. A request is an empty map, too, and also
-// serves as a ping. Only a registrar with a file checks that, because only its answer could be mistaken for a list of
-// runs. Messages without a reply subject are ignored, and Close ends the subscription.
+// serves as a ping. Messages without a reply subject are ignored, and Close ends the subscription.
 func (h *History) serveOrigin() error {
 	empty := store.Marshal(struct{}{})
-	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", func(_, reply string, question []byte) {
+	stop, err := h.cfg.Bus.Subscribe(h.subject(h.cfg.Self.ID), "", func(_, reply string, _ []byte) {
 		if reply == "" {
 			return
 		}
 		answer := empty
 		if h.cfg.Database != nil {
 			answer = store.Marshal(h.cfg.Database.Origin())
-		} else if !bytes.Equal(question, empty) {
-			return // A registrar that is too old asks for runs here, and would take the answer for an empty history.
 		}
 		_ = h.cfg.Bus.Publish(reply, "", answer) // If it is lost, the registrar asks again.
 	})

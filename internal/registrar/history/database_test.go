@@ -125,7 +125,7 @@ func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 		"events: all":  func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == nil },
 		"batches: id":  func(s scene) bool { _, doubt := s.r.Batches("abcdef12", ""); return doubt == nil },
 		"holder: key":  func(s scene) bool { _, err := s.k.FindKey(s.Context(), journal.Hash{1}); return err == nil },
-		"write: vote":  func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
+		"write: claim": func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
 	} {
 		for _, fails := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
@@ -205,8 +205,8 @@ func TestDatabase_B2_theYoungerOfTwoStoresFails(t *testing.T) {
 			_, err := r.Lead(ctx)
 			w.serveQueue([]*registrar{r})
 			w.pass(time.Second)
-			claim := newClaim(1)
-			for what, does := range map[string]bool{"leads": err == nil, "votes": w.isInFavor(claim, askVote(r, claim)), "is ready": r.Ready() == nil} {
+			_, won, _ := w.claim(w.node("gateway"), 1)
+			for what, does := range map[string]bool{"leads": err == nil, "grants a key": won, "is ready": r.Ready() == nil} {
 				if does != (c.want == "") {
 					t.Errorf("%+v: it %s: %v", c, what, does)
 				}

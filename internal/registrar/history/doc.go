@@ -30,7 +30,7 @@
 //	    for store.KeyAge after that. A copy keeps its age.
 //	K7  A released claim holds no key.
 //	B1  A read that fails is flagged as incomplete, or not answered. It never yields
-//	    an empty list, a vote, a receipt or a lost run.
+//	    an empty list, a key, a receipt or a lost run.
 //	B2  A registrar fails if the oldest one that answers has another store. With a
 //	    database, it decides nothing before it has asked.
 //
@@ -38,10 +38,10 @@
 //
 // find.go answers questions from the store's indexes. A node is asked only about its own runs in the answer, or if an
 // id is in no index (nodes.go). liveness.go tells the dispatcher of silent nodes. gone.go, declare.go and forgotten.go
-// call runs lost on somebody's word. cancels.go gives receipts and delivers cancels, and keys.go passes claims of keys
-// to the dispatcher. calls.go has failed calls. entries.go has the interface of both stores, and database.go compares
+// call runs lost on somebody's word. cancels.go gives receipts and delivers cancels, and keys.go finds the holder
+// of a key. calls.go has failed calls. entries.go has the interface of both stores, and database.go compares
 // those of the registrars. cancel_list.go stores a summary of each cancel.
 //
-// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, claims, calls, tails, summaries, outcomes
+// [History.Serve] starts goroutines for nodes, registrars, liveness, verdicts, receipts, calls, tails, summaries, outcomes
 // and that comparison. [History.Close] waits for them.
 package history

@@ -307,12 +307,6 @@ func (s *search) result() journal.RunList {
 		if !s.q.Private {
 			r.Summary = ""
 		}
-		// A query for the descendants of a run (Tree) also finds existing runs that they got when they asked to start
-		// one. Such a run may have no ancestors, which programs of 0.5.0 and 0.6.0 take for the answer of an older
-		// registrar. So it gets the tree's root as one.
-		if r.Ancestors == "" && r.ID != s.q.Tree {
-			r.Ancestors = r.Ancestors.With(s.q.Tree)
-		}
 		// Users must not see two things that earlier releases left in summaries: the tags for Python types, such as
 		// "$tuple", and the job's standard input.
 		untagSummary(&r)
@@ -338,8 +332,9 @@ func (s *search) result() journal.RunList {
 // searched, that is any node that may have runs. Otherwise only the nodes of the runs found matter.
 func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
 	mayHideRuns := func(n node) bool {
-		// Such a node stores each run of a batch with the registrars first, so its silence hides none.
-		if s.q.Batch != (identity.UUID{}) && n.confirmsBatchRuns {
+		// A node stores each run of a batch with the registrars first, so its silence hides none. One that has never
+		// answered may have done that with a store that is gone.
+		if s.q.Batch != (identity.UUID{}) && n.answered {
 			return false
 		}
 		return n.isSilent && n.mayHaveRuns()
@@ -409,7 +404,7 @@ func untagSummary(r *journal.Run) { r.Summary = string(tagged.Summary(r.Format, 
 // (r.Kept), and otherwise reads the stored record. Without a record, the output is nil.
 func (h *History) Output(ctx context.Context, r journal.Run) ([]byte, error) {
 	if r.Kept {
-		return (&journal.RunIndex{Collector: h.collector}).Output(ctx, r)
+		return h.collector.OutputOf(ctx, r)
 	}
 	record, err := h.ReadRecord(queue.RecordID(&r))
 	if record == nil {

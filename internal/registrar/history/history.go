@@ -75,7 +75,6 @@ type History struct {
 	forgotten    forgottenTable
 	outage       outage
 	cancelList   *cancelList
-	claims       chan func()
 	receipts     chan func()
 	deathNotices chan func()
 	log          *slog.Logger
@@ -96,7 +95,7 @@ type History struct {
 
 // Open opens the history, which then takes events and reports. The caller must close it.
 func Open(cfg Config) *History {
-	h := &History{cfg: cfg, claims: make(chan func(), maxClaims)}
+	h := &History{cfg: cfg}
 	h.log = cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
 	// Without a database, each registrar has a file, and Raft replicates them.
 	if cfg.Database == nil {
@@ -110,8 +109,8 @@ func Open(cfg Config) *History {
 	// A registrar with a database must first check that the others use the same one, and calls cfg.Fail to stop if they
 	// do not. A nil Fail turns that check off. Files need no such wait, because they decide nothing without a majority.
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil)
-	// Background goroutines work off these channels: receipts acknowledges reports, claims answers requests for
-	// idempotency keys, and deathNotices marks the runs of ended nodes as lost. calls buffers records of failed calls.
+	// Background goroutines work off these channels: receipts acknowledges reports, and deathNotices marks the runs of
+	// ended nodes as lost. calls buffers records of failed calls.
 	h.receipts = make(chan func(), maxReceipts)
 	h.calls = fairbox.New[*journal.RunRecord](maxCallBytes)
 	h.deathNotices = make(chan func(), maxDeathNotices)
@@ -124,7 +123,7 @@ func Open(cfg Config) *History {
 	return h
 }
 
-// workers is how many claims, receipts and notices about ended nodes each wait for the store at a time.
+// workers is how many receipts and notices about ended nodes each wait for the store at a time.
 const workers = 32
 
 // Serve makes the history answer nodes and other registrars. c is the collector that feeds it. Serve starts the
@@ -141,12 +140,8 @@ func (h *History) Serve(c *journal.Collector) error {
 	if err := h.serveOrigin(); err != nil {
 		return err
 	}
-	// The queue needs Actors to list the live actors, so without it there is no queue. The queue starts first, because
-	// clients take a registrar that lists runs but ignores the queue for an old release.
-	if h.cfg.Actors != nil {
-		if err := h.serveQueue(); err != nil {
-			return err
-		}
+	if err := h.serveQueue(); err != nil {
+		return err
 	}
 	stop, err := c.ServeHistory(h)
 	if err != nil {
@@ -169,11 +164,9 @@ func (h *History) Serve(c *journal.Collector) error {
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
 	}
-	// These workers acknowledge the reports of nodes, answer requests for idempotency keys, and mark the runs of ended
-	// nodes as lost.
+	// These workers acknowledge the reports of nodes, and mark the runs of ended nodes as lost.
 	for range workers {
 		h.running.Go(func() { h.work(h.receipts) })
-		h.running.Go(func() { h.work(h.claims) })
 		h.running.Go(func() { h.work(h.deathNotices) })
 	}
 	return nil
@@ -199,8 +192,6 @@ func (h *History) Close() error {
 	for _, stop := range h.unsubscribes {
 		stop()
 	}
-	// The dispatcher, if any, stops after the subscriptions, because clients take a registrar that lists runs but
-	// ignores the queue for an old release.
 	if d := h.dispatcher.Load(); d != nil {
 		d.Close()
 	}

@@ -213,22 +213,6 @@ func TestPage_saysThatItIsCatchingUp(t *testing.T) {
 	})
 }
 
-// Commands of earlier releases ask on another subject, and would take a queued run for one that has ended.
-func TestPage_showsQueuedRunsAsRunningToEarlierReleases(t *testing.T) {
-	inWorld(t, func(w *world) {
-		work := w.node("work")
-		work.run(journal.RunQueued)
-		w.pass(time.Second)
-		answer, err := work.bus.Request(w.Context(), "tandem.default.api.runs", store.Marshal(journal.RunQuery{Limit: 1}))
-		w.check(err)
-		var list journal.RunList
-		w.check(store.Unmarshal(answer, &list))
-		if len(list.Runs) != 1 || list.Runs[0].State != journal.RunRunning || len(list.Keepers) != 1 {
-			w.Errorf("got %+v", list)
-		}
-	})
-}
-
 func TestHistory_withoutAFile(t *testing.T) {
 	for name, c := range map[string]struct {
 		block    func(dir string) error

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,17 +11,25 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// claim claims a key for a new run, and reports whether that run may start.
+// claim claims a key for a new run, and reports whether that run may start. Like a node, it releases a claim that got no answer.
 func (w *world) claim(k *keeper, key byte) (holder journal.Claim, won bool, err error) {
-	run := identity.New()
-	holder, err = k.ClaimKey(w.Context(), journal.Claim{Key: journal.Hash{key}, Run: run})
-	return holder, err == nil && holder.Run == run, err
+	c := newClaim(key)
+	c.Node = k.id
+	other, err := queue.ClientOf(k.Node).Claim(w.Context(), c)
+	if errors.Is(err, queue.ErrUnanswered) {
+		k.ReleaseKey(c)
+	}
+	if other != nil {
+		return *other, false, err
+	}
+	return c, err == nil, err
 }
 
 func TestClaimKey_hasOneWinner(t *testing.T) {
@@ -81,7 +88,7 @@ func TestClaimKey_K7_holdsUntilItIsReleased(t *testing.T) {
 		if !won {
 			w.Fatalf("two of three registrars do not suffice: %v", err)
 		}
-		// The next majority has none of the registrars that voted.
+		// The next majority has none of the registrars that have stored the claim.
 		for _, name := range []string{"r2", "r1"} {
 			w.replace(name)
 		}
@@ -109,7 +116,7 @@ func TestClaimKey_needsAMajority(t *testing.T) {
 		w.named("r1").stop()
 		w.named("r2").stop()
 		w.pass(5 * time.Second)
-		if _, _, err := w.claim(gateway, 1); !errors.Is(err, journal.ErrNoMajority) {
+		if _, _, err := w.claim(gateway, 1); !errors.Is(err, queue.ErrNoDispatcher) {
 			w.Errorf("with one of three: %v", err)
 		}
 		w.replace("r1")
@@ -119,28 +126,12 @@ func TestClaimKey_needsAMajority(t *testing.T) {
 	})
 }
 
-// A program may still serve a [journal.RunIndex], as registrars of the last release do.
-func TestNode_worksWithARegistrarWithoutHistory(t *testing.T) {
-	inWorld(t, func(w *world) {
-		for _, name := range names {
-			w.named(name).stop()
-		}
-		work, bus := w.node("work"), w.memory.Attach()
-		defer bus.Close()
-		c, err := journal.Collect(journal.CollectorConfig{Bus: bus})
-		w.check(err)
-		defer c.Close()
-		stop, err := (&journal.RunIndex{Collector: c, Nodes: func() ([]identity.NodeID, string) { return []identity.NodeID{work.id}, "" }}).Serve()
-		w.check(err)
-		defer stop()
-		work.run(journal.RunQueued)
-		if list, err := work.FindRuns(w.Context(), journal.RunQuery{Limit: 1}); err != nil || len(list.Runs) != 1 || list.Runs[0].IsOver() {
-			w.Errorf("it lists %+v, %v", list, err)
-		}
-		if list, err := work.FindRuns(w.Context(), journal.RunQuery{States: "error", Limit: 1}); err != nil || len(list.Runs) > 0 || list.Doubt == "" {
-			w.Errorf("with a new filter, it lists %+v, %v", list, err)
-		}
-		if _, _, err := w.claim(work, 1); !errors.Is(err, journal.ErrNoHistory) {
+func TestClaimKey_failsAtOnceWithoutAQueue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.registrar("r0", "")
+		if _, _, err := w.claim(w.node("work"), 1); !errors.Is(err, queue.ErrNoQueue) {
 			w.Errorf("a claim ends with %v", err)
 		}
 	})
@@ -150,25 +141,7 @@ func newClaim(key byte) journal.Claim {
 	return journal.Claim{Key: journal.Hash{key}, Run: identity.New(), Attempt: identity.New()}
 }
 
-// askVote gives r a claim. The channel gets the answer.
-func askVote(r *registrar, c journal.Claim) <-chan journal.Vote {
-	votes := make(chan journal.Vote, 1)
-	r.Vote(c, func(v journal.Vote) { votes <- v })
-	return votes
-}
-
-// isInFavor reports whether votes has one that a node of any release would count for c.
-func (w *world) isInFavor(c journal.Claim, votes <-chan journal.Vote) bool {
-	w.pass(time.Second)
-	select {
-	case v := <-votes:
-		return v.Attempt == c.Attempt && v.Holder == nil
-	default:
-		return false
-	}
-}
-
-func TestVote_K6_holdsAKeyForItsTime(t *testing.T) {
+func TestClaimKey_K6_holdsAKeyForItsTime(t *testing.T) {
 	inWorld(t, func(w *world) {
 		gateway, almost := w.node("gateway"), store.KeyAge-20*time.Second
 		run := partialEntry(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromReport)
@@ -183,7 +156,7 @@ func TestVote_K6_holdsAKeyForItsTime(t *testing.T) {
 			w.pass(15 * time.Second)
 			for _, name := range names {
 				for i, isHeld := range want {
-					if holder := w.named(name).Holder(journal.Hash{byte(i + 1)}); (holder != nil) != isHeld {
+					if holder, err := w.named(name).Holder(journal.Hash{byte(i + 1)}); err != nil || (holder != nil) != isHeld {
 						w.Errorf("at %s, key %d is held by %v; want it held: %v", name, i+1, holder, isHeld)
 					}
 				}
@@ -192,24 +165,25 @@ func TestVote_K6_holdsAKeyForItsTime(t *testing.T) {
 	})
 }
 
-func TestVote_refusesAKeyThatCannotBeKept(t *testing.T) {
+func TestClaimKey_refusesAKeyThatCannotBeKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		w.hasQueue, w.stores = true, map[string]store.Config{"r0": {Size: 64 << 10}}
-		full, gateway := w.registrar("r0", ""), w.node("gateway")
+		w.registrar("r0", "")
+		gateway := w.node("gateway")
 		first, _, err := w.claim(gateway, 1)
 		for key := byte(2); err == nil && key < 255; key++ {
 			_, _, err = w.claim(gateway, key)
 		}
-		if c := newClaim(255); !errors.Is(err, journal.ErrKeyRefused) || w.isInFavor(c, askVote(full, c)) {
-			w.Errorf("the last claim ends with %v, or a node would take the refusal for a vote in favor", err)
+		if !errors.Is(err, journal.ErrKeyRefused) {
+			w.Errorf("the last claim ends with %v", err)
 		}
 		if holder, _, err := w.claim(gateway, 1); err != nil || holder.Run != first.Run {
 			w.Errorf("a repeated start gets %+v, %v", holder, err)
 		}
 		w.registrar("r0", filepath.Join(t.TempDir(), "missing"))
-		if _, _, err := w.claim(gateway, 1); !errors.Is(err, journal.ErrKeyRefused) || !strings.Contains(err.Error(), "registrar r0") {
+		if _, won, err := w.claim(gateway, 1); won || err == nil {
 			w.Errorf("without a file, a claim ends with %v", err)
 		}
 	})

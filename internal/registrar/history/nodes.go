@@ -29,17 +29,16 @@ const (
 
 // A node is what a history knows about a node that is alive.
 type node struct {
-	reported          time.Time // When its last report arrived.
-	answered          bool      // managesRuns is known.
-	managesRuns       bool
-	confirmsBatchRuns bool      // See [journal.NodeRuns].
-	takesQueued       bool      // It takes runs from the queue.
-	flaggedAt         time.Time // See [History.flagForDispatcher].
-	isSilent          bool      // It has left the last question unanswered.
-	areRunsFetched    bool      // All of its runs have been fetched.
-	pendingRequests   int       // How many questions wait for it.
-	unansweredSince   time.Time // Since when they have waited without any answer.
-	gauge             lag.Gauge // Of its answers.
+	reported        time.Time // When its last report arrived.
+	answered        bool      // managesRuns is known.
+	managesRuns     bool
+	takesQueued     bool      // It takes runs from the queue.
+	flaggedAt       time.Time // See [History.flagForDispatcher].
+	isSilent        bool      // It has left the last question unanswered.
+	areRunsFetched  bool      // All of its runs have been fetched.
+	pendingRequests int       // How many questions wait for it.
+	unansweredSince time.Time // Since when they have waited without any answer.
+	gauge           lag.Gauge // Of its answers.
 }
 
 // mustBeAsked reports whether the node may have runs that are not in the store, even if nothing has failed.
@@ -174,11 +173,10 @@ func (h *History) ask(ctx context.Context, id identity.NodeID, q journal.RunQuer
 			n.gauge.Add(time.Now(), time.Since(began), true)
 			n.unansweredSince = time.Now()
 			n.answered = true
-			// Keeps says that the node's service for runs is up. Confirms says that it checks with the registrars for a
-			// stored cancel of each run in a batch.
+			// Keeps says that the node's service for runs is up.
 			n.managesRuns = n.managesRuns || answer.Keeps
 			// An answer without Keeps does not say whether the node takes queued runs, so the old value stays.
-			n.confirmsBatchRuns, n.takesQueued = answer.Confirms, answer.Takes || n.takesQueued && !answer.Keeps
+			n.takesQueued = answer.Takes || n.takesQueued && !answer.Keeps
 		}
 	})
 	if err == nil {

@@ -20,8 +20,15 @@ import (
 // onHold is the reason of a queued run that waits for an operator.
 const onHold = "on hold: the history may lack changes, as after a restore or a recovery, so this run may have run; release it with: tandem queue release"
 
-// serveQueue starts the dispatcher of the queue.
+// serveQueue starts the dispatcher of the queue. That needs Config.Actors, without which nodes hear that there is no queue.
 func (h *History) serveQueue() error {
+	if h.cfg.Actors == nil {
+		stop, err := journal.DenyQueue(h.cfg.Bus, h.cfg.Realm)
+		if err == nil {
+			h.unsubscribes = append(h.unsubscribes, stop)
+		}
+		return err
+	}
 	cfg := dispatch.Config{
 		Store: h, Bus: h.cfg.Bus, Realm: h.cfg.Realm, Name: h.cfg.Self.Name, Logger: h.log, QueueFor: h.cfg.QueueFor,
 		Actors: h.cfg.Actors, Nodes: h.cfg.Nodes, Takers: h.takers, Room: h.queueRoom(), Gone: h.takeGone, Past: past{h.entries},

@@ -25,7 +25,7 @@ func (find runFinder) answer(h *History, q journal.RunQuery) (journal.RunList, q
 			if err != nil {
 				doubt = uncertain.Reason(h.uncertainAfter(err))
 			}
-			return journal.RunList{Doubt: doubt, Oldest: time.Now().UTC(), HasCalls: q.Calls}, nil
+			return journal.RunList{Doubt: doubt, Oldest: time.Now().UTC()}, nil
 		}
 	}
 	if q.Calls {

@@ -55,14 +55,14 @@ func TestPage_saysAtEachRegistrarWhyRunsWait(t *testing.T) {
 	})
 }
 
-func TestPage_guessesNoCauseBesideAnEarlierDispatcher(t *testing.T) {
+func TestPage_guessesNoCauseThatTheDispatcherOmits(t *testing.T) {
 	withEachStore(t, func(w *world, all []*registrar) {
 		r := all[0]
 		w.writeWaiting(r)
 		w.serveQueue(all[:1])
 		r.dispatcher.Load().Close()
 		stop, err := r.cfg.Bus.Subscribe(queue.AllSubjects(r.cfg.Realm), "", func(_, reply string, _ []byte) {
-			_ = r.cfg.Bus.Publish(reply, "", queue.Marshal(queue.Answer{Level: queue.Level})) // As for a ping.
+			_ = r.cfg.Bus.Publish(reply, "", queue.Marshal(queue.Answer{})) // As for a ping.
 		})
 		w.check(err)
 		defer stop()

@@ -184,6 +184,11 @@ func (k *keeper) Runs() []journal.Run {
 }
 
 func (*keeper) Output(identity.UUID, int) []byte { return nil }
+func (*keeper) TakesQueued() bool                { return false }
+
+func (k *keeper) RunsWith(ids []identity.UUID) []journal.Run {
+	return slices.DeleteFunc(k.Runs(), func(r journal.Run) bool { return !slices.Contains(ids, r.ID) })
+}
 
 func (k *keeper) TakeCancels(cancels []journal.KeptCancel) {
 	k.mu.Lock()

@@ -62,7 +62,7 @@ func TestQueueMetrics_countFunctionsIfTheDispatcherDoes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		mail := queue.FunctionQueue{Function: "mail", Waiting: 9, Ready: 6, Later: 1, Running: 3, Oldest: time.Now().Add(-time.Minute), OldestReady: time.Now().Add(-time.Second)}
-		status := queue.Status{CountsFunctions: true, Queues: []queue.Queue{{Actor: "m", Waiting: 9, Functions: []queue.FunctionQueue{{Function: "idle"}, mail}}}}
+		status := queue.Status{Queues: []queue.Queue{{Actor: "m", Waiting: 9, Functions: []queue.FunctionQueue{{Function: "idle"}, mail}}}}
 		ask := func(context.Context) (queue.Status, error) { return status, nil }
 		got := queueSeries(ask)
 		for _, want := range []string{

@@ -19,10 +19,9 @@ func FuzzQuestion_isNarrowedToAnAllowedOne(f *testing.F) {
 		{"history", historyQuestion{Runs: &journal.RunQuery{Limit: 1}}, "narrowed"},
 		{"history", historyQuestion{Runs: &journal.RunQuery{ID: id.String(), Waits: true}}, "narrowed"},
 		{"history", historyQuestion{Runs: &journal.RunQuery{By: "alice"}}, "refused"},
-		{"runs", journal.RunQuery{ID: id.String(), Waits: true}, "narrowed"},
-		{"runs", journal.RunQuery{By: "alice", Waits: true}, "refused"},
-		{"queue", request050{Cancel: &queue.Cancel{Run: id}}, "allowed"},
-		{"queue", request050{Status: true}, "refused"},
+		{"history", historyQuestion{Runs: &journal.RunQuery{By: "alice", Waits: true}}, "refused"},
+		{"queue", wireRequest{Cancel: &queue.Cancel{Run: id}}, "allowed"},
+		{"queue", wireRequest{Status: true}, "refused"},
 	} {
 		seed := queue.Marshal(c.question)
 		got := "refused"

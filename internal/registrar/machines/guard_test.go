@@ -30,7 +30,7 @@ var (
 func inboxOf(node identity.UUID) string { return transport.InboxPrefix + node.String() + ".1" }
 
 // statusRequest is a request that only trusted nodes may send.
-var statusRequest = queue.Marshal(request050{Status: true})
+var statusRequest = queue.Marshal(wireRequest{Status: true})
 
 // A gate is a guard whose senders are clients of another server. It is also the bus of that guard.
 type gate struct {
@@ -144,12 +144,12 @@ func TestGuard_M1_refusesOnlyMachinesAndSaysWhy(t *testing.T) {
 
 func TestGuard_M1_letsNoMachineDeclareRunsLost(t *testing.T) {
 	atGate(t, func(g *gate) {
-		loss := queue.Marshal(request050{Loss: &queue.Loss{Node: trustedNode, Runs: []identity.UUID{{1}}}})
+		loss := queue.Marshal(wireRequest{Loss: &queue.Loss{Node: trustedNode, Runs: []identity.UUID{{1}}}})
 		g.want("handled", "queue", trustedInbox, loss)
 		handled, data := g.ask("queue", machineInbox, loss)
 		var a queue.Answer
 		err := queue.Unmarshal(data, &a)
-		if handled != nil || a.Refusal != queue.NotAllowed || a.Level != queue.Level {
+		if handled != nil || a.Refusal != queue.NotAllowed {
 			g.t.Errorf("the dispatcher gets %x, and the machine %+v, %v", handled, a, err)
 		}
 	})
@@ -172,7 +172,7 @@ func TestGuard_M1_dropsTheQuestionsOfUnknownSenders(t *testing.T) {
 
 func TestGuard_passesAllowedQuestionsWithoutALookup(t *testing.T) {
 	atGate(t, func(g *gate) {
-		g.want("handled", "queue", machineInbox, queue.Marshal(request050{Exchange: new(queue.Exchange)}))
+		g.want("handled", "queue", machineInbox, queue.Marshal(wireRequest{Exchange: new(queue.Exchange)}))
 		g.want("handled", "locate", machineInbox, []byte(identity.New().String()))
 		g.isNeeded = false
 		g.want("handled", "queue", machineInbox, statusRequest)
@@ -202,12 +202,11 @@ func TestGuard_M1_narrowsOnlyWhatNodesAskTheHistory(t *testing.T) {
 	})
 }
 
-// Nodes ask for runs while a registrar that has just started does not serve its history yet.
 func TestGuard_M1_tellsAMachineOfItsRunButNotWhyItWaits(t *testing.T) {
 	atGate(t, func(g *gate) {
 		id := identity.New().String()
-		handled, answer := g.ask("runs", machineInbox, queue.Marshal(journal.RunQuery{ID: id, Waits: true}))
-		if !bytes.Equal(handled, queue.Marshal(journal.RunQuery{ID: id})) || answer != nil {
+		handled, answer := g.ask("history", machineInbox, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{ID: id, Waits: true}}))
+		if !bytes.Equal(handled, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{ID: id}})) || answer != nil {
 			g.t.Errorf("the handler gets %x, and the answer is %q", handled, answer)
 		}
 	})
@@ -244,14 +243,13 @@ func TestGuard_M8_opensOnlyTheOwnersThatANodeNames(t *testing.T) {
 				"explain-for": {fields{1: "abcdef12", 2: by}},
 				"batches":     {fields{2: fields{2: by}, 5: "shop"}, fields{3: fields{1: fields{3: by}}}, fields{4: "abcdef12", 5: by}},
 				"failures":    {fields{2: map[string]string{"By": by}}},
-				"runs":        {journal.RunQuery{By: by}},
 				"history":     {historyQuestion{Runs: &journal.RunQuery{By: by, Waits: true}}},
 				"ids":         {runs.IDQuestion{ID: "abcdef12", RunOwner: "shop", BatchOwner: by}},
 				"queue": {
-					request050{Cancel: &queue.Cancel{Owner: by}},
-					request050{Batch: &queue.BatchChange{Owner: by}},
-					request050{Size: &queue.Size{Owner: by}},
-					request050{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: by}}},
+					wireRequest{Cancel: &queue.Cancel{Owner: by}},
+					wireRequest{Batch: &queue.BatchChange{Owner: by}},
+					wireRequest{Size: &queue.Size{Owner: by}},
+					wireRequest{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules, Key: queue.ScheduleKey{Owner: by}}},
 				},
 			} {
 				for _, q := range questions {
@@ -268,8 +266,8 @@ func TestGuard_M8_opensOnlyTheOwnersThatANodeNames(t *testing.T) {
 		for by, want := range map[string]string{"shop": "handled", "shop/ann": "handled", "ann": "refused", "shops": "refused", "": "refused"} {
 			wantAll(want, by)
 		}
-		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Release: &queue.Selection{Owner: "shop"}}))
-		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Cancel: &queue.Cancel{Owner: "shop"}, Status: true}))
+		g.want("refused", "queue", machineInbox, queue.Marshal(wireRequest{Release: &queue.Selection{Owner: "shop"}}))
+		g.want("refused", "queue", machineInbox, queue.Marshal(wireRequest{Cancel: &queue.Cancel{Owner: "shop"}, Status: true}))
 		g.excluded = "shop"
 		wantAll("closed", "shop")
 	})
@@ -306,8 +304,8 @@ func TestGuard_M8_refusesAQuestionThatItCanReadOnlyInPart(t *testing.T) {
 	atGate(t, func(g *gate) {
 		const by, limit = 2, 5 // Keys of a [journal.RunQuery].
 		g.claim("shop")
-		g.want("handled", "runs", machineInbox, queue.Marshal(map[int]any{by: "shop", limit: 1}))
-		g.want("refused", "runs", machineInbox, queue.Marshal(map[int]any{by: "shop", limit: "no number"}))
+		g.want("handled", "history", machineInbox, queue.Marshal(map[int]any{1: map[int]any{by: "shop", limit: 1}}))
+		g.want("refused", "history", machineInbox, queue.Marshal(map[int]any{1: map[int]any{by: "shop", limit: "no number"}}))
 	})
 }
 
@@ -329,23 +327,23 @@ func TestGuard_M8_opensOnlyTheSchedulesOfTheDefaultOwner(t *testing.T) {
 			list("go"): "handled", list(""): "refused", list("alice"): "refused",
 			put("go", "go/ann"): "handled", put("alice", "go"): "refused", put("go", "alice"): "refused",
 		} {
-			g.want(want, "queue", machineInbox, queue.Marshal(request050{Schedule: r}))
+			g.want(want, "queue", machineInbox, queue.Marshal(wireRequest{Schedule: r}))
 		}
-		g.want("refused", "queue", machineInbox, queue.Marshal(request050{Schedule: list("go"), Status: true}))
-		g.want("refused", "runs", machineInbox, queue.Marshal(journal.RunQuery{By: "go"}))
+		g.want("refused", "queue", machineInbox, queue.Marshal(wireRequest{Schedule: list("go"), Status: true}))
+		g.want("refused", "history", machineInbox, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{By: "go"}}))
 		// The history would drop the key that makes this a request about schedules.
 		g.want("refused", "history", machineInbox, queue.Marshal(map[int]any{1: journal.RunQuery{By: "go"}, 40: list("go")}))
 		g.want("refused", "failures", machineInbox, queue.Marshal(map[int]any{2: map[string]string{"By": "go"}, 40: list("go")}))
 		g.excluded = "go"
-		g.want("closed", "queue", machineInbox, queue.Marshal(request050{Schedule: list("go")}))
-		g.want("closed", "queue", machineInbox, queue.Marshal(request050{Schedule: put("go", "go/ann")}))
+		g.want("closed", "queue", machineInbox, queue.Marshal(wireRequest{Schedule: list("go")}))
+		g.want("closed", "queue", machineInbox, queue.Marshal(wireRequest{Schedule: put("go", "go/ann")}))
 	})
 }
 
 // Other handlers drop the key of the schedules, and would answer the rest with the rights of the default owner.
 func TestGuard_M8_takesOnlyTheQueueForAskedAboutSchedules(t *testing.T) {
 	t.Parallel()
-	question := queue.Marshal(request050{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules}})
+	question := queue.Marshal(wireRequest{Schedule: &queue.ScheduleRequest{Action: queue.ListSchedules}})
 	for topic := range rules() {
 		if got := isAboutSchedules(topic, question); got != (topic == "queue") {
 			t.Errorf("a question to %s is about schedules: %v", topic, got)

@@ -10,7 +10,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
@@ -41,16 +40,12 @@ func (g *Guard) decide(node identity.UUID, owner string, isAboutSchedules bool) 
 	return isNamed, isNamed && g.cfg.AccessOf(owner) == owners.Open, err
 }
 
-// isAboutSchedules reports whether a question about topic is a single request about schedules.
+// isAboutSchedules reports whether a question about topic is a request about schedules.
 func isAboutSchedules(topic string, data []byte) bool {
 	if topic != queueTopic {
 		return false
 	}
-	requests, err := queue.RequestsIn(data)
-	if err != nil || len(requests) != 1 {
-		return false
-	}
-	_, ok := requests[0].(*queue.ScheduleRequest)
+	_, ok := requestIn(data).(*queue.ScheduleRequest)
 	return ok
 }
 
@@ -99,8 +94,6 @@ func ownerAsked(topic string, data []byte) string {
 		by = batches.OwnerAsked(data)
 	case "failures":
 		by = failures.OwnerAsked(data)
-	case "runs":
-		by = decodeOrZero[journal.RunQuery](data).By
 	case "history":
 		if q := decodeOrZero[historyQuestion](data); q.Runs != nil {
 			by = q.Runs.By
@@ -110,9 +103,7 @@ func ownerAsked(topic string, data []byte) string {
 			by = q.RunOwner
 		}
 	case queueTopic:
-		if requests, err := queue.RequestsIn(data); err == nil && len(requests) == 1 {
-			by = ownerOfRequest(requests[0])
-		}
+		by = ownerOfRequest(requestIn(data))
 	}
 	return spread.OwnerOf(by)
 }

@@ -20,7 +20,7 @@ import (
 // guess others.
 //
 // Each rule copies the fields that a machine may set, and refuses a question that differs from the copy. So a new field
-// is refused until it is listed here. Keys that this release does not know are harmless, because its handlers drop
+// is refused until it is listed here. Unknown keys are harmless, because the handlers drop
 // them, too.
 
 // whyRefused is what a program hears that uses the key of its machine for more.
@@ -39,7 +39,7 @@ const queueTopic = "queue"
 var rules = sync.OnceValue(func() map[string]rule {
 	return map[string]rule{
 		"find": {}, "list": {}, "diff": {}, "directory": {}, "lease": {}, "holder": {}, // Where actors are.
-		"dashboard": {}, "token": {},
+		"dashboard": {}, "token": {}, "no-queue": {},
 
 		// A program learns why it gets nothing, unless it asks about an owner for which it works; see owners.go.
 		"owned":       {never, refuseSearch},
@@ -50,7 +50,6 @@ var rules = sync.OnceValue(func() map[string]rule {
 		"explain-for": {never, journal.ExplainRefusal},
 
 		"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, refuseSearch},
-		"runs":    {decoded(allowsRuns), refuseRuns},
 		"history": {decoded(allowsHistory), journal.HistoryRefusal},
 		"ids":     {decoded(allowsID), runs.IDRefusal},
 
@@ -62,12 +61,8 @@ func refuseSearch(why string) []byte { return queue.Marshal(journal.Located{Doub
 
 func refuseWork(why string) []byte { return queue.Marshal(work.List{Doubt: why}) }
 
-func refuseRuns(why string) []byte {
-	return queue.Marshal(journal.RunList{Doubt: why, IsRefused: true})
-}
-
 func refuseQueue(why string) []byte {
-	return queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: why, Level: queue.Level})
+	return queue.Marshal(queue.Answer{Refusal: queue.NotAllowed, Why: why})
 }
 
 // Topics returns the kinds of requests that a worker machine may send to the registrars, each as the last part of its
@@ -87,15 +82,11 @@ func never([]byte) bool { return false }
 // It drops the question why runs wait, whose answer would reveal the ids of other runs. Nodes also ask for any one run,
 // only to learn which nodes keep runs; that query gets a filter that matches no run.
 func narrowed(topic string, data []byte) []byte {
-	switch topic {
-	case "history":
-		if q := decodeOrZero[historyQuestion](data); q.Runs != nil && narrow(q.Runs) && allowsHistory(&q) {
-			return queue.Marshal(q)
-		}
-	case "runs": // Nodes ask there while a registrar that has just started does not serve its history yet.
-		if q := decodeOrZero[journal.RunQuery](data); narrow(&q) {
-			return queue.Marshal(q)
-		}
+	if topic != "history" {
+		return nil
+	}
+	if q := decodeOrZero[historyQuestion](data); q.Runs != nil && narrow(q.Runs) && allowsHistory(&q) {
+		return queue.Marshal(q)
 	}
 	return nil
 }
@@ -117,7 +108,7 @@ func decoded[Q any](allows func(*Q) bool) func([]byte) bool {
 	}
 }
 
-type historyQuestion = work.HistoryQuestion[journal.RunQuery, journal.Hash]
+type historyQuestion = journal.HistoryQuestion
 
 // allowsHistory reports whether a machine may ask q. It may ask for a record by its full id, for a key by its hash, and
 // for runs of a fully named run, tree or batch. q is compared with a copy of the allowed fields, so any other field
@@ -155,23 +146,24 @@ func allowsID(q *runs.IDQuestion) bool {
 
 func isWholeID(id string) bool { return journal.IsID(id) && len(strings.ReplaceAll(id, "-", "")) == 32 }
 
-// allowsQueue reports whether a machine may make every request in a message to the queue. A message that cannot be
+// allowsQueue reports whether a machine may make the request in a message to the queue. A message that cannot be
 // decoded is refused.
-func allowsQueue(message []byte) bool {
-	requests, err := queue.RequestsIn(message)
-	for _, r := range requests {
-		if !allowsRequest(r) {
-			return false
-		}
+func allowsQueue(message []byte) bool { return allowsRequest(requestIn(message)) }
+
+// requestIn returns the request in a message to the queue, or nil if the dispatcher would not carry out any.
+func requestIn(message []byte) queue.Request {
+	r, _, err := queue.DecodeRequest(message)
+	if err != nil {
+		return nil
 	}
-	return err == nil
+	return r
 }
 
 // allowsRequest allows what a node needs to do runs, and what its jobs need to start and cancel others. A new kind of
 // request is refused until it is listed here.
 func allowsRequest(r queue.Request) bool {
 	switch r := r.(type) {
-	case queue.Declare, queue.DeclareActors, *queue.Exchange, queue.Fetch, *queue.Gone, *queue.Piece: // Doing runs.
+	case queue.Ping, queue.Declare, queue.DeclareActors, *queue.Exchange, queue.Fetch, *queue.Gone, *queue.Piece: // Doing runs.
 		return true
 	case *queue.Add, *queue.Part, queue.ClaimKey, queue.Join: // Starting runs.
 		return true

@@ -25,8 +25,8 @@ func TestRights_aMachineGetsNoListOfFailedCalls(t *testing.T) {
 	}
 }
 
-// A request050 is a request to the queue as release 0.5.0 declares it.
-type request050 struct {
+// A wireRequest is a request to the queue as it is sent.
+type wireRequest struct {
 	Sent     time.Time              `cbor:"1,keyasint"`
 	Add      *queue.Add             `cbor:"2,keyasint,omitempty"`
 	Upload   *queue.Part            `cbor:"3,keyasint,omitempty"`
@@ -40,7 +40,6 @@ type request050 struct {
 	Status   bool                   `cbor:"11,keyasint,omitempty"`
 	IsSample bool                   `cbor:"13,keyasint,omitempty"`
 	Claim    *journal.Claim         `cbor:"14,keyasint,omitempty"`
-	Start    *queue.Add             `cbor:"15,keyasint,omitempty"`
 	Size     *queue.Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *queue.Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID        `cbor:"22,keyasint,omitempty"`
@@ -75,7 +74,7 @@ func fill(t *testing.T, v reflect.Value) {
 }
 
 // wantFields sets each field of base, which is an allowed question, in turn. The field must be in one of the two lists.
-func wantFields[Q any](t *testing.T, topic string, base Q, allowed, refused string) {
+func wantFields[Q any](t *testing.T, allows func([]byte) bool, base Q, allowed, refused string) {
 	t.Helper()
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[Q]()) {
 		want := slices.Contains(strings.Fields(allowed), field.Name)
@@ -84,7 +83,7 @@ func wantFields[Q any](t *testing.T, topic string, base Q, allowed, refused stri
 		}
 		q := base
 		fill(t, reflect.ValueOf(&q).Elem().FieldByIndex(field.Index))
-		if got := rules()[topic].allows(queue.Marshal(q)); got != want {
+		if got := allows(queue.Marshal(q)); got != want {
 			t.Errorf("%T with %s is allowed: %v, want %v", base, field.Name, got, want)
 		}
 	}
@@ -93,14 +92,18 @@ func wantFields[Q any](t *testing.T, topic string, base Q, allowed, refused stri
 func TestRights_M1_decideOnEachFieldOfEachQuestion(t *testing.T) {
 	t.Parallel()
 	id := identity.New()
-	for _, base := range []request050{{}, {Exchange: new(queue.Exchange)}} { // An allowed field covers no other.
-		wantFields(t, "queue", base,
-			"Sent IsSample Declare Declared Exchange Fetch Gone Add Start Upload Claim Join Await Tree Forecast",
-			"Cancel Batch Release Status Size Loss Waiters Schedule")
+	wantFields(t, rules()["queue"].allows, wireRequest{},
+		"Sent IsSample Declare Declared Exchange Fetch Gone Add Upload Claim Join Await Tree Forecast",
+		"Cancel Batch Release Status Size Loss Waiters Schedule")
+	// An allowed field covers no other.
+	wantFields(t, rules()["queue"].allows, wireRequest{Exchange: new(queue.Exchange)}, "Sent IsSample Exchange",
+		"Declare Declared Fetch Gone Add Upload Claim Join Await Tree Forecast Cancel Batch Release Status Size Loss Waiters Schedule")
+	allowsQuery := func(data []byte) bool {
+		return rules()["history"].allows(queue.Marshal(historyQuestion{Runs: new(decodeOrZero[journal.RunQuery](data))}))
 	}
-	wantFields(t, "runs", journal.RunQuery{Batch: id}, "ID Tree Batch By Active States Label Since Until Before Limit Private", "Calls Waits")
-	wantFields(t, "history", historyQuestion{}, "Record Key", "Runs")
-	wantFields(t, "ids", runs.IDQuestion{ID: id.String()}, "RunOwner BatchOwner Owns", "ID")
+	wantFields(t, allowsQuery, journal.RunQuery{Batch: id}, "ID Tree Batch By Active States Label Since Until Before Limit Private", "Calls Waits")
+	wantFields(t, rules()["history"].allows, historyQuestion{}, "Record Key", "Runs")
+	wantFields(t, rules()["ids"].allows, runs.IDQuestion{ID: id.String()}, "RunOwner BatchOwner Owns", "ID")
 }
 
 func TestRights_M1_needAWholeID(t *testing.T) {
@@ -111,16 +114,16 @@ func TestRights_M1_needAWholeID(t *testing.T) {
 		question any
 		want     bool
 	}{
-		"a cancel of a run":      {"queue", request050{Cancel: &queue.Cancel{Run: id}}, true},
-		"a cancel of a batch":    {"queue", request050{Cancel: &queue.Cancel{Batch: id, Owner: "alice"}}, true},
-		"a cancel of an owner":   {"queue", request050{Cancel: &queue.Cancel{Owner: "alice"}}, false},
-		"a run":                  {"runs", journal.RunQuery{ID: id.String()}, true},
-		"a tree":                 {"runs", journal.RunQuery{Tree: id}, true},
-		"a batch":                {"runs", journal.RunQuery{Batch: id}, true},
-		"last digits":            {"runs", journal.RunQuery{ID: journal.Short(id)}, false},
-		"digits after hyphens":   {"runs", journal.RunQuery{ID: strings.Repeat("-", 24) + "abcdef12"}, false},
-		"a text as long as one":  {"runs", journal.RunQuery{ID: strings.Repeat("x", 32)}, false},
-		"all runs":               {"runs", journal.RunQuery{Limit: 9}, false},
+		"a cancel of a run":      {"queue", wireRequest{Cancel: &queue.Cancel{Run: id}}, true},
+		"a cancel of a batch":    {"queue", wireRequest{Cancel: &queue.Cancel{Batch: id, Owner: "alice"}}, true},
+		"a cancel of an owner":   {"queue", wireRequest{Cancel: &queue.Cancel{Owner: "alice"}}, false},
+		"a run":                  {"history", historyQuestion{Runs: &journal.RunQuery{ID: id.String()}}, true},
+		"a tree":                 {"history", historyQuestion{Runs: &journal.RunQuery{Tree: id}}, true},
+		"a batch":                {"history", historyQuestion{Runs: &journal.RunQuery{Batch: id}}, true},
+		"last digits":            {"history", historyQuestion{Runs: &journal.RunQuery{ID: journal.Short(id)}}, false},
+		"digits after hyphens":   {"history", historyQuestion{Runs: &journal.RunQuery{ID: strings.Repeat("-", 24) + "abcdef12"}}, false},
+		"a text as long as one":  {"history", historyQuestion{Runs: &journal.RunQuery{ID: strings.Repeat("x", 32)}}, false},
+		"all runs":               {"history", historyQuestion{Runs: &journal.RunQuery{Limit: 9}}, false},
 		"a list beside a record": {"history", historyQuestion{Record: id, Runs: &journal.RunQuery{Limit: 9}}, false},
 		"no request at all":      {"queue", "text", false},
 	} {
@@ -130,10 +133,10 @@ func TestRights_M1_needAWholeID(t *testing.T) {
 	}
 }
 
-func TestRights_ignoreKeysThatOnlyAnotherReleaseKnows(t *testing.T) {
+func TestRights_ignoreUnknownKeys(t *testing.T) {
 	t.Parallel()
 	if !rules()["queue"].allows(queue.Marshal(map[int]bool{12: true, 999: true})) {
-		t.Error("the ping of another release is refused")
+		t.Error("a ping with unknown keys is refused")
 	}
 }
 

@@ -52,12 +52,12 @@ func TestQueue_repeatsAStartInDoubt(t *testing.T) {
 	}
 }
 
-func TestQueue_completesAStartOfThePreviousRelease(t *testing.T) {
+func TestQueue_completesAStartWhoseClaimNamesNoNode(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.add("a")
 		spec, id := keyed(jobSpec(0)), identity.New()
-		_, err := f.Node.Internal(door.Key{}).Journal().ClaimKey(f.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: id, Owner: "alice"})
+		_, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Claim(f.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: id, Owner: "alice", Attempt: identity.New()})
 		f.cluster.check(err)
 		if run := f.submit(spec); run.ID != id || f.verdict(run) != "ok" {
 			f.Errorf("got %+v, want a success of run %v", run, id)

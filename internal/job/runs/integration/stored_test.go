@@ -514,7 +514,7 @@ func (f *farm) answerOnlyTheQueue() (stop func()) {
 	f.cluster.stopHistory()
 	bus := f.cluster.bus(nil)
 	stop, err := bus.Subscribe(queue.AllSubjects(""), "", func(_, reply string, _ []byte) {
-		_ = bus.Publish(reply, "", queue.Marshal(queue.Answer{Level: queue.Level}))
+		_ = bus.Publish(reply, "", queue.Marshal(queue.Answer{}))
 	})
 	f.cluster.check(err)
 	return stop

@@ -160,7 +160,7 @@ const (
 )
 
 // TakeCancels applies the cancels that the registrars have kept for this node, each only once. It implements
-// [journal.CancelTaker]. Registrars keep a cancel for a node that the canceller could not reach. A stopped manager
+// [journal.RunKeeper]. Registrars keep a cancel for a node that the canceller could not reach. A stopped manager
 // ignores them, since it canceled all runs already.
 func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
 	all := make([]queue.Cancel, len(cancels))

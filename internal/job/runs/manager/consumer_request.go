@@ -32,7 +32,7 @@ func (req *request) wantOf(s *reserver) int {
 	if i := slices.Index(req.reservers, s); i >= 0 {
 		return i
 	}
-	w := queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo, Entities: s.isForEntities()}
+	w := queue.Want{Subqueue: s.key.Subqueue, Actor: s.actor.ID(), Endpoints: s.serves, Run: s.lentTo}
 	w.Enforces, w.Defaults = s.terms()
 	s.describeCode(&w)
 	i := len(req.reservers)

@@ -67,7 +67,6 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 	if len(a.Assigned) > 0 {
 		time.Sleep(d.stall)
 	}
-	a.Level = queue.Level
 	return queue.Marshal(a), err
 }
 

@@ -23,8 +23,10 @@ func TestEnd_ofAGroupWaitsForItsHandlerAfterALostLink(t *testing.T) {
 			return 0, context.Cause(ctx)
 		}).WithCancelGrace(time.Minute))
 		silent := identity.NodeID{Name: "silent", UUID: identity.New()}
-		known := func() ([]identity.NodeID, []identity.ActorID) { return []identity.NodeID{other.ID().Node, silent}, nil }
-		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus, Known: known}).Serve()
+		known := func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
+			return []identity.NodeID{other.ID().Node, silent}, nil
+		}
+		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus, Match: known}).Serve()
 		w.must(err)
 		defer stop()
 

@@ -59,12 +59,12 @@ func (d cannedDispatcher) Request(_ context.Context, _ string, data []byte) ([]b
 	r, _, err := queue.DecodeRequest(data)
 	x, ok := r.(*queue.Exchange)
 	if !ok {
-		return queue.Marshal(queue.Answer{Level: queue.Level}), err
+		return queue.Marshal(queue.Answer{}), err
 	}
 	if len(x.Wants) > 0 && len(d.answer) > 0 {
 		return <-d.answer, nil
 	}
-	return queue.Marshal(queue.Answer{Level: queue.Level, Left: make([]int, len(x.Wants))}), nil
+	return queue.Marshal(queue.Answer{Left: make([]int, len(x.Wants))}), nil
 }
 
 func FuzzAnswer_leavesTheManagerWorking(f *testing.F) {
@@ -77,9 +77,9 @@ func FuzzAnswer_leavesTheManagerWorking(f *testing.F) {
 			Run:     journal.Run{ID: id, By: "alice", State: journal.RunQueued, Moves: 1},
 			Waiting: queue.Waiting{Request: queue.Marshal(runs.StoredRequest{Spec: spec}), Endpoint: "sleep", Plan: spec.Plan()},
 		}
-		f.Add(queue.Marshal(queue.Answer{Level: queue.Level, Assigned: []queue.Assignment{given, given}, Left: []int{-1, 2}}))
+		f.Add(queue.Marshal(queue.Answer{Assigned: []queue.Assignment{given, given}, Left: []int{-1, 2}}))
 	}
-	f.Add(queue.Marshal(queue.Answer{Level: queue.Level, Assigned: []queue.Assignment{{Want: 1}, {Want: -1}}, Unbegun: []queue.Return{{Run: id}}}))
+	f.Add(queue.Marshal(queue.Answer{Assigned: []queue.Assignment{{Want: 1}, {Want: -1}}, Unbegun: []queue.Return{{Run: id}}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if queue.Unmarshal(data, new(queue.Answer)) != nil {
 			return

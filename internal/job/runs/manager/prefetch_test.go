@@ -42,7 +42,7 @@ type backlogCounts struct{ exchanges, wants, assigned, prefetched, returned, end
 
 func (b *backlog) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
 	time.Sleep(4*time.Millisecond + b.latency)
-	a := queue.Answer{Level: queue.Level}
+	a := queue.Answer{}
 	r, _, err := queue.DecodeRequest(data)
 	if x, ok := r.(*queue.Exchange); ok {
 		b.exchange(x, &a)

@@ -35,7 +35,7 @@ func (w *world) keepHistory(cancels ...journal.KeptCancel) (receipts *atomic.Int
 			receipts.Add(1)
 		}
 		if reply != "" {
-			_ = bus.Publish(reply, "", queue.Marshal(journal.Receipt{Voters: 1, Cancels: cancels}))
+			_ = bus.Publish(reply, "", queue.Marshal(journal.Receipt{Cancels: cancels}))
 		}
 	})
 	w.must(err)

@@ -41,8 +41,10 @@ func TestStandIn_passesItsCancelToTheQueue(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		d, id := w.emptyQueue(), identity.New()
 		w.askForStandIns(queue.Selection{Run: id, Owner: "alice"})
-		known := func() ([]identity.NodeID, []identity.ActorID) { return []identity.NodeID{w.far.ID().Node}, nil }
-		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus, Known: known}).Serve()
+		known := func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
+			return []identity.NodeID{w.far.ID().Node}, nil
+		}
+		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus, Match: known}).Serve()
 		w.must(err)
 		defer stop()
 		_, err = w.Node.CancelID(w.as("bob"), id.String(), errors.New("enough"))

@@ -31,8 +31,7 @@ type scene struct {
 	t       *testing.T
 	path    string
 	steps   []string
-	answers int // How many more requests are answered, apart from pings.
-	level   int
+	answers int           // How many more requests are answered, apart from pings.
 	refusal queue.Refusal // Of a Gone.
 	killErr error
 	log     *slog.Logger
@@ -49,7 +48,7 @@ const allSteps = "kill, ok 1, return 3, gone, lost 4"
 
 func inScene(t *testing.T, test func(s *scene)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &scene{t: t, path: t.TempDir(), answers: 1000, level: queue.Level, log: quiet}
+		s := &scene{t: t, path: t.TempDir(), answers: 1000, log: quiet}
 		f := Begin(t.Context(), notes.Config{Path: s.path}, quiet).CreateNotes(crashed)
 		f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}}, nil)
 		f.Begin(identity.UUID{2}, nil)
@@ -63,7 +62,7 @@ func (*scene) MaxPayload() int { return 1 << 20 }
 
 func (s *scene) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
 	r, _, err := queue.DecodeRequest(data)
-	a := queue.Answer{Level: s.level}
+	var a queue.Answer
 	if s.answers == 0 {
 		return nil, errors.New("no server")
 	}
@@ -136,12 +135,12 @@ func TestSuccessor_S4_mayEndAtAnyStep(t *testing.T) {
 	}
 }
 
-func TestSuccessor_S4_waitsForARegistrarThatUnderstands(t *testing.T) {
+func TestSuccessor_S4_waitsForARegistrar(t *testing.T) {
 	t.Parallel()
 	inScene(t, func(s *scene) {
-		s.level = 0
+		s.answers = 0
 		s.takes("kill")
-		s.level = queue.Level
+		s.answers = 1000
 		s.takes(allSteps)
 	})
 }

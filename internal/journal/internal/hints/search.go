@@ -11,7 +11,7 @@ type Answer struct {
 	Node       identity.UUID
 	HasContext bool            // The id is that of a context on the node.
 	Openers    []identity.UUID // The nodes that have started the work that this node has under the id.
-	IsOpener   bool            // The node has started such work. Nodes of earlier releases never say so.
+	IsOpener   bool            // The node has started such work.
 	Callees    []identity.UUID // The nodes of all contexts that it has opened for that work.
 }
 
@@ -56,7 +56,7 @@ func (s *search) follow(nodes []identity.UUID) bool {
 				confirmed = append(confirmed, a.Node)
 			}
 		}
-		// An opener does not confirm the work if it is of an earlier release, or has stopped waiting for its contexts.
+		// An opener does not confirm the work if it has stopped waiting for its contexts.
 		if len(openers) > 0 && containsAll(confirmed, openers) && containsAll(heard, callees) {
 			return true
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/journal"
+	poolwork "github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 )
 
@@ -109,7 +110,7 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 			t.Fatal(err)
 		}
 		state.Actor = actor.ID()
-		defer n.Internal(door.Key{}).Journal().AddPool(actor.ID().UUID, func() journal.Pool { return state })()
+		defer n.Internal(door.Key{}).Journal().AddPool(actor.ID().UUID, func() journal.Pool { return state }, noWork)()
 	}
 	p := open(t, w.HTTPURL+"/pools?name=llm")
 	defer p.Keep()
@@ -126,7 +127,10 @@ func TestPage_showsAPoolWithoutAWorkingWorker(t *testing.T) {
 	}
 	defer n.Internal(door.Key{}).Journal().AddPool(actor.ID().UUID, func() journal.Pool {
 		return journal.Pool{Actor: actor.ID(), Workers: 1, Down: true, Reason: "cannot store files"}
-	})()
+	}, noWork)()
 	p.Shows("#pool-list", "cannot store files")
 	p.Shows(".warning", "No working worker on 1 node, cannot store files on 1 node")
 }
+
+// noWork describes a pool without jobs.
+func noWork(bool) poolwork.Pool { return poolwork.Pool{} }

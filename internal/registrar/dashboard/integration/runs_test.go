@@ -19,6 +19,12 @@ type keptRuns []journal.Run
 
 func (k keptRuns) Runs() []journal.Run            { return slices.Clone(k) }
 func (keptRuns) Output(identity.UUID, int) []byte { return nil }
+func (keptRuns) TakeCancels([]journal.KeptCancel) {}
+func (keptRuns) TakesQueued() bool                { return false }
+
+func (k keptRuns) RunsWith(ids []identity.UUID) []journal.Run {
+	return slices.DeleteFunc(k.Runs(), func(r journal.Run) bool { return !slices.Contains(ids, r.ID) })
+}
 
 // The morning after a batch, the page finds its one failure behind many newer runs. It shows the command that waits
 // for them as a client, and a gateway without actors as a node.

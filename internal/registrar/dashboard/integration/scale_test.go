@@ -27,7 +27,7 @@ func TestLongPage_largeCluster(t *testing.T) {
 	for i := range nodes {
 		n := w.node(fmt.Sprintf("gpu-%d", i), "model", "render")
 		actor := identity.ActorID{Name: "model", UUID: identity.New(), Node: n.ID().Node}
-		t.Cleanup(n.Internal(door.Key{}).Journal().AddPool(actor.UUID, func() journal.Pool { return journal.Pool{Actor: actor, Workers: 8, Idle: 8} }))
+		t.Cleanup(n.Internal(door.Key{}).Journal().AddPool(actor.UUID, func() journal.Pool { return journal.Pool{Actor: actor, Workers: 8, Idle: 8} }, noWork))
 		if i*runsOfEach%batchSize == 0 {
 			batch = identity.New()
 		}
