@@ -91,9 +91,6 @@ func savedLogin() (login logins.Cluster, err error) {
 		return login, usererr.Errorf(usererr.Unreachable, hint, "$TANDEM_CLUSTER names a cluster for nodes, but a client needs a URL")
 	}
 	name := usertext.Env("TANDEM_USE")
-	if name == logins.LocalName && os.Getenv(grant.EnvNoLogin) != "" { // A pool has set it for clients of earlier releases.
-		name = ""
-	}
 	if name == "" || name == logins.LocalName {
 		if local, ok, err := logins.RunningLocal(); ok || err != nil {
 			return local.Cluster, err

@@ -142,7 +142,7 @@ func (j *Job) getAfter(ctx context.Context, part string, from int) ([]byte, erro
 	}
 	defer conn.Close() //nolint:errcheck // The answer is complete, or has failed anyway.
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	const request = "GET /%s?part=%s&from=%d HTTP/1.0\r\nHost: %s\r\nAuthorization: Bearer %s\r\nX-Tandem-Reads: plain\r\n\r\n"
+	const request = "GET /%s?part=%s&from=%d HTTP/1.0\r\nHost: %s\r\nAuthorization: Bearer %s\r\n\r\n"
 	_, unsent := fmt.Fprintf(conn, request, path, part, from, host, j.afterToken)
 	answer, unread := io.ReadAll(conn)
 	if ctx.Err() != nil || unsent != nil || unread != nil {

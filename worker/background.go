@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
@@ -21,14 +20,11 @@ type Schedule struct {
 	Expires  string `json:"expires,omitempty"`  // how long a run may wait for its begin, like "10m"
 }
 
-// WithSchedule returns e with the schedule s, whose Endpoint is ignored. Under nodes of
-// earlier releases, [Serve] then fails.
+// WithSchedule returns e with the schedule s, whose Endpoint is ignored.
 func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 	e.schedule = &s
 	return e
 }
-
-var errOldNode = errors.New("worker: the node is of an earlier release, which would ignore the defaults and schedules of endpoints: upgrade the node")
 
 // After says how the run, list, batch or tree has ended for which a run has waited.
 // [Result], [Results] and [AfterErr] read more.
@@ -47,14 +43,14 @@ type Progress struct {
 }
 
 // Report makes p the progress that the run of a job shows. ctx must be that of the job, or
-// derived from it. Report has no effect on a plain call, and under nodes of earlier releases.
+// derived from it. Report has no effect on a plain call.
 func Report(ctx context.Context, p Progress) {
 	if a := attempt.Of(ctx); a != nil {
 		a.Report(attempt.Progress(p))
 		return
 	}
 	j, _ := ctx.Value(jobKey{}).(*Job)
-	if j == nil || !j.canReport {
+	if j == nil || j.conn == nil {
 		return
 	}
 	p.Total = max(p.Total, 0)

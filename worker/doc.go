@@ -64,8 +64,7 @@
 // "expected" says nothing about the worker either, but is a failure like any other.
 //
 // An error with done: true says that the work has succeeded, and that something has failed
-// after it, such as encoding the result. Its run is not retried. For nodes that do not know
-// done, it should have no_retry: true, too. An error with late: true says that deadline_ms had
+// after it, such as encoding the result. Its run is not retried. An error with late: true says that deadline_ms had
 // passed, and counts as the timeout. A frame canceled may have the type and the message of
 // an error with which the job has answered its cancel. An error with interrupted: true
 // passes on a problem of a gateway that has this member, so its run is repeated as after a loss.
@@ -186,8 +185,8 @@
 //
 // A call may have the members format and plain. Only the apps of the Python package need them.
 // format is "plain", "go" if null in the argument may be an empty collection, a text that begins
-// with "go-" if release 0.7.0 has stored it with durations in nanoseconds, or "tandem-values" if the argument has their tags
-// and the caller reads those. Nodes up to release 0.6 name no format.
+// with "go-" if it is stored with durations in nanoseconds, or "tandem-values" if the argument has their tags
+// and the caller reads those. A stored run may have no format.
 // With plain, the argument begins like their packed values, but is none.
 //
 // # Output of jobs
@@ -232,30 +231,21 @@
 //
 // # Background work
 //
-// A node that supports this section has "background" in the environment variable
-// TANDEM_WORKER_FEATURES, a list with commas. Under other nodes, a worker must send no
-// progress, and should fail at its start if it has defaults or schedules.
+// The environment variable TANDEM_WORKER_FEATURES is always "background,requeue", for workers that check it.
 //
-//	hello    defaults: {ENDPOINT: {retries, retry_on, retry_delay, timeout}},
-//	         schedules: [{endpoint, cron, timezone, overlap}]
+//	hello    defaults: {ENDPOINT: {retries, retry_on, retry_delay, timeout, requeue_on_drain}},
+//	         schedules: [{endpoint, cron, timezone, overlap, unique, expires}]
 //	call     attempt, retries, tick_ms, after: {id, state, canceller, reason}
-//	error    no_retry: true; or retry_ms
+//	error    no_retry: true; or retry_ms; or snooze: true, with the delay in retry_ms
 //	progress id, value: {done, total, text}            from the worker, during a job
 //
-// [Defaults], [Schedule], [Job], [NoRetry], [Retry] and [Progress] describe these members.
+// [Defaults], [Schedule], [Job], [NoRetry], [Retry], [Snooze] and [Progress] describe these members.
 // An endpoint has at most one schedule. An error with one of the two codes is not retried.
 //
-// A node with the feature "requeue" also knows these members. Other nodes take a snooze for a
-// failure, and a worker that declares one of them should not start under them.
-//
-//	hello    defaults: {ENDPOINT: {requeue_on_drain: true}}, schedules: [{unique, expires}]
-//	error    snooze: true, with the delay in retry_ms; see [Snooze]
-//
 // The defaults of an endpoint may have at_least_once or at_most_once: true. A worker sends only what its user has set,
-// because retries: 0 means at_most_once.
+// because retries: 0 means at_most_once. With the feature "repeats", it says that it also sends 0 and false.
 //
-// The defaults of an endpoint may also have prefetch: true or false. A node that does not know
-// this member prefetches nothing.
+// The defaults of an endpoint may also have prefetch: true or false.
 //
 // # Deploys
 //

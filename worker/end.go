@@ -82,7 +82,7 @@ func (j *Job) result(ret any) *Frame {
 // its deadline had passed.
 func (j *Job) writeEnd(ctx context.Context, end *Frame, isDone bool) error {
 	if end.Kind == KindError && isDone {
-		end.Done, end.NoRetry = true, true // Nodes of release 0.6.0 know only NoRetry.
+		end.Done = true
 	} else if deadline, ok := ctx.Deadline(); ok && end.Kind == KindError {
 		end.Late = !time.Now().Before(deadline)
 	}

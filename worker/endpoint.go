@@ -28,7 +28,7 @@ type Endpoint struct {
 // WithLostAfter returns e with a lease for its runs: a run is killed and lost when no
 // registrar has confirmed its node for d, which must be from 10 seconds to 6 days. If d is
 // negative, the runs have no lease. If it is zero, the setting of the pool applies. A run can
-// override d. Nodes of earlier releases ignore it.
+// override d.
 func (e Endpoint) WithLostAfter(d time.Duration) Endpoint {
 	e.lostAfter = d
 	return e
@@ -113,7 +113,7 @@ func (e *badRequest) Unwrap() error { return e.error }
 
 // Retire asks the node to replace this worker, for example because its device has
 // failed. Jobs that are running go on to their end. ctx must be that of a job, or derived
-// from it. Nodes of earlier releases ignore the request.
+// from it.
 func Retire(ctx context.Context, reason string) {
 	if j, ok := ctx.Value(jobKey{}).(*Job); ok {
 		_ = j.conn.Write(&Frame{Kind: KindRetire, Reason: reason}) // If this fails, the node is gone.
@@ -123,13 +123,13 @@ func Retire(ctx context.Context, reason string) {
 // Slot returns the number of this worker in its pool, counted from 0. No two live workers
 // of a pool have the same slot. In a pool with slots, it can select a device. In others, a
 // further worker has a number beyond those of the usual workers. Slot may be called before
-// [Serve]. Under nodes of earlier releases, it returns 0.
+// [Serve].
 func Slot() int {
 	slot, _ := strconv.Atoi(os.Getenv(EnvSlot))
 	return slot
 }
 
-// Info says which job runs, where, and for whom. Nodes of earlier releases leave it empty.
+// Info says which job runs, where, and for whom.
 type Info struct {
 	// ID is the id of the job, as "tandem cancel" and "tandem explain" take it.
 	ID string

@@ -17,9 +17,6 @@ const (
 	// EnvConcurrency is the environment variable that says how many jobs the worker
 	// gets at once. If it is not set, the worker gets one.
 	EnvConcurrency = "TANDEM_WORKER_CONCURRENCY"
-	// EnvFeatures is the environment variable that lists the optional parts of the protocol
-	// that the node supports, with commas between them.
-	EnvFeatures = "TANDEM_WORKER_FEATURES"
 	// EnvOutput is the environment variable that lets a worker with several jobs say whose output it writes;
 	// see the package comment.
 	EnvOutput = "TANDEM_WORKER_OUTPUT"
@@ -78,12 +75,7 @@ const (
 	FeatureOwners     Feature = "owners"
 	FeatureParts      Feature = "parts"
 	FeatureFloats     Feature = "floats"
-
-	// FeatureBackground is a feature of the node; see [EnvFeatures].
-	FeatureBackground Feature = "background"
-	// FeatureRequeue is that of a node that knows [Snooze], [Defaults.RequeueOnDrain], [Schedule.Unique]
-	// and [Schedule.Expires].
-	FeatureRequeue Feature = "requeue"
+	FeatureRepeats    Feature = "repeats"
 )
 
 // A Frame is one message of the protocol. Its Kind decides which fields are set; see

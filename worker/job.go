@@ -32,8 +32,7 @@ type Job struct {
 	Tracestate string
 	// Baggage is the caller's baggage in the format of W3C Baggage. It may be empty.
 	Baggage string
-	// MaxBytes is the node's limit for the size of a result or message. Under nodes of
-	// earlier releases it is 0, and [MaxFrame] is the limit.
+	// MaxBytes is the node's limit for the size of a result or message. If it is 0, [MaxFrame] is the limit.
 	MaxBytes int
 	// Attempt counts the attempts of the job's run, from 1. It is 1 for a plain call.
 	Attempt int
@@ -49,8 +48,6 @@ type Job struct {
 	window  int // 0 if the job has no flow control
 
 	afterURL, afterToken, afterProblem string
-
-	canReport bool // whether the node takes progress
 
 	ctx    context.Context // done when the job is canceled or over
 	cancel context.CancelCauseFunc

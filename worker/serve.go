@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -57,14 +56,6 @@ func Serve(endpoints ...Endpoint) error {
 	s := &server{conn: NewConn(os.NewFile(3, "jobs"), os.NewFile(4, "results")), endpoints: endpoints, marks: stderr}
 	setTraps()
 	s.signals = &signalWatch{conn: s.conn}
-	features := strings.Split(os.Getenv(EnvFeatures), ",")
-	s.isNodeOld = !slices.Contains(features, string(FeatureBackground))
-	needsNewNode := func(e Endpoint) bool {
-		return e.defaults.RequeueOnDrain || e.schedule != nil && e.schedule.Unique+e.schedule.Expires != ""
-	}
-	if slices.ContainsFunc(endpoints, needsNewNode) && !slices.Contains(features, string(FeatureRequeue)) {
-		return errors.New("worker: the node is of an earlier release, which would ignore RequeueOnDrain, and Unique and Expires of schedules: upgrade the node")
-	}
 	defer tracing.Flush()
 	defer s.awaitJobs()
 	return s.serve(concurrency)
@@ -86,7 +77,6 @@ var stderr = os.Stderr
 type server struct {
 	conn      *Conn
 	endpoints []Endpoint
-	isNodeOld bool            // it lacks FeatureBackground
 	signals   *signalWatch    // nil unless the worker is a process of its own
 	marks     io.Writer       // gets the mark of each job
 	ctx       context.Context // the parent of the jobs' contexts; done when the node is gone
@@ -100,11 +90,7 @@ type server struct {
 func (s *server) serve(concurrency int) error {
 	// The first call may be large, and only that call tells the node's limit.
 	s.conn.maxRead.Store(math.MaxInt32)
-	hello := s.hello()
-	if s.isNodeOld && len(hello.Defaults)+len(hello.Schedules) > 0 {
-		return errOldNode
-	}
-	if err := s.conn.Write(hello); err != nil {
+	if err := s.conn.Write(s.hello()); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
@@ -190,7 +176,6 @@ func (s *server) run(call *Frame) {
 	s.conn.maxWrite.Store(int64(call.MaxBytes))
 	e := s.endpoint(call.Endpoint)
 	j := newJob(s.ctx, s.conn, call, e.Streams)
-	j.canReport = !s.isNodeOld
 	s.jobs.Store(j.id, j)
 	defer s.jobs.CompareAndDelete(j.id, j)
 	s.wg.Go(s.read)

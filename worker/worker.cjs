@@ -98,8 +98,6 @@ const maxUnread = 1024; // Messages. With more, the worker stops reading, if the
 const maxText = 256 << 10; // Characters of an error's message or trace.
 const maxBurst = 10; // So many reports of progress in 100 ms are sent at once. Of further ones, only the last is.
 
-const isNodeOld = !process.env.TANDEM_WORKER_FEATURES?.split(",").includes("background");
-
 /** The number of this worker in its pool, from 0. No two live workers of a pool have the same slot. */
 const slot = Number(process.env.TANDEM_WORKER_SLOT ?? 0);
 
@@ -126,8 +124,7 @@ function afterOf(call, signal) {
 /** Asks the node about the work for which a run has waited. @param {any} call @param {string} part @param {AbortSignal} signal */
 async function readAfter(call, part, signal) {
   if (call.after_problem) throw new Error(`read the results of earlier work: ${call.after_problem}`);
-  if (!call.after_url) throw new Error("the node does not offer the results of earlier work: upgrade the node");
-  const headers = { "Authorization": `Bearer ${call.after_token}`, "X-Tandem-Reads": "plain" };
+  const headers = { "Authorization": `Bearer ${call.after_token}` };
   const options = { agent: false, signal, headers };
   const http = builtin("node:http") ?? require("node:http");
   const request = http.get(`${call.after_url}?part=${part}`, options);
@@ -323,7 +320,7 @@ function failure(e, isDone = false) {
   const interrupted = (e instanceof Error && Reflect.get(e, Symbol.for("tandem.interrupted"))) || undefined; // The client sets it.
   const members = { type: String(type), message: String(message).slice(0, maxText), trace, snooze: e instanceof Snooze || undefined, code };
   const delay = (e instanceof Retry || e instanceof Snooze) && e.delay !== undefined ? Math.max(1, Math.ceil(e.delay)) : undefined;
-  const noRetry = e instanceof NoRetry || isDone || undefined; // Nodes of release 0.6.0 do not know done.
+  const noRetry = e instanceof NoRetry || undefined;
   return "," + JSON.stringify({ ...members, mismatch, interrupted, done: isDone || undefined, no_retry: noRetry, retry_ms: delay }).slice(1, -1);
 }
 
@@ -885,7 +882,7 @@ class Run {
   /** Sends progress, or puts it off; see maxBurst. @param {number} done @param {number} total @param {string} text */
   report(done, total, text) {
     if (!isCount(done) || !isCount(total)) throw new RangeError(`progress takes counts from 0, unlike ${done} of ${total}`);
-    if (isNodeOld || this.over) return;
+    if (this.over) return;
     const now = performance.now();
     if (now > this.burstEnd) [this.reports, this.burstEnd] = [0, now + 100];
     this.progress = { done: Math.floor(done), total: Math.floor(total), text: String(text).slice(0, 256) };
@@ -1207,13 +1204,6 @@ function declarations(endpoints) {
     Object.entries(endpoints).map(([name, endpoint]) => [name, endpoint?.[mark]]).filter(([, value]) => value !== undefined);
   const options = marks(defaultsMark);
   const schedules = marks(scheduleMark).map(([endpoint, given]) => ({ endpoint, ...given }));
-  if (isNodeOld && options.length + schedules.length > 0) {
-    throw new Error("the node is of an earlier release, which would ignore the defaults and schedules of endpoints: upgrade the node");
-  }
-  const needsNewNode = options.some(([, given]) => given.requeue_on_drain) || schedules.some((given) => given.unique || given.expires);
-  if (needsNewNode && !process.env.TANDEM_WORKER_FEATURES?.split(",").includes("requeue")) {
-    throw new Error("the node is of an earlier release, which would ignore requeueOnDrain, and unique and expires of schedules: upgrade the node");
-  }
   return { lost_after: Object.fromEntries(marks(leaseMark)), defaults: Object.fromEntries(options), schedules };
 }
 
@@ -1332,7 +1322,7 @@ function serve(endpoints, { binary = false, ...rest } = {}) {
   });
   connection.write(JSON.stringify({
     frame: "hello", version: 1,
-    features: ["clean", "concurrent", "flow", "binary", "ping", "tags", "owners", "numbers", ...(concurrency > 1 ? ["settle"] : [])],
+    features: ["clean", "concurrent", "flow", "binary", "ping", "tags", "owners", "numbers", "repeats", ...(concurrency > 1 ? ["settle"] : [])],
     endpoints: Object.entries(endpoints).map(([name, endpoint]) => ({ name, streams: streams(endpoint) })),
     ...declared,
   }));

@@ -321,7 +321,6 @@ class _Worker:
         self.for_threads: queue.SimpleQueue[Callable[[], Any]] = queue.SimpleQueue()
         self.threads = 0  # How many threads take jobs from for_threads.
         self.tracers: dict[int, Callable[[Any], Any] | None] = {}  # By thread; see _thread_tracer.
-        self.can_report = False  # Whether the node takes progress.
         self.has_interrupted = False  # Whether any cancel was not safe.
         self.context = contextvars.Context()  # Each job gets a copy.
         self.main = threading.main_thread().ident or 0
@@ -1243,8 +1242,7 @@ class After(_Ended):
         from http.client import HTTPConnection
 
         if not self._url:
-            why = self._problem or "the node does not offer them: upgrade the node"
-            raise RuntimeError(f"read the results of earlier work: {why}")
+            raise RuntimeError(f"read the results of earlier work: {self._problem}")
         _, _, host, path = self._url.split("/", 3)
         connection = HTTPConnection(host, timeout=_AFTER_SILENCE)
         reads = "tandem-values" if After._parse else "plain"
@@ -1340,7 +1338,7 @@ class Job:
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
         self._may_move: bool = get("may_move", False)  # A mismatch returns its run to the queue.
         self._is_plain: bool = get("plain", False)  # The argument only looks like a message of the package tandem.
-        self._format: str = get("format", "")  # Of the argument. Nodes up to release 0.6 name none.
+        self._format: str = get("format", "")  # Of the argument. A stored run may have none.
         self._is_run = get("attempt") is not None
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
         self._borrowed: set[int] = set()  # The threads of pools that run what the job began before any cancel.
@@ -1395,7 +1393,7 @@ class Job:
         """Says how far the job is, in whole numbers. Its run shows the latest report. Async code does not await it."""
         if not (0 <= done < 1 << 63 and 0 <= (total or 0) < 1 << 63):
             raise ValueError(f"progress takes counts from 0, unlike {done!r} of {total!r}")
-        if self.id and _worker.can_report:
+        if self.id:
             self._shielded(self._report, (int(done), int(total or 0), str(text or "")[:256]))
 
     def _report(self, progress: tuple[int, int, str]) -> None:
@@ -2701,7 +2699,7 @@ def _failure(job: Job, error: BaseException) -> str:
     if inspect.getattr_static(error, "_tandem_done", False):  # It is from after the work.
         if _worker.stop_signal:
             return _signal_failure()
-        code = {"done": True, "no_retry": True}  # Nodes of release 0.6.0 know only no_retry.
+        code = {"done": True}
     with contextlib.suppress(Exception):  # The package tandem describes the errors of its functions itself.
         return _members(**{**getattr(error, "_tandem_members"), **code})
     trace, kind = traceback.format_exc()[-_PIECE:], type(error).__name__
@@ -3492,23 +3490,13 @@ def _marker(name: str, value: object) -> Callable[[Handler], Handler]:
 
 
 def _declarations() -> dict[str, Any]:
-    """Returns the members of hello that come from decorators. It exits if the node would ignore one."""
+    """Returns the members of hello that come from decorators."""
 
     def marks(mark: str, kind: type) -> dict[str, Any]:
         return {name: v for name, h in _worker.handlers.items() if isinstance(v := getattr(h, mark, None), kind)}
 
     options = {name: given for name, given in marks("_tandem_defaults", dict).items() if given}
     schedules = [{"endpoint": name, **given} for name, given in marks("_tandem_schedule", dict).items() if given]
-    if (options or schedules) and not _worker.can_report:
-        sys.exit(
-            "the node is of an earlier release, which would ignore the retries, timeouts and schedules of "
-            "functions: upgrade the node"
-        )
-    can_requeue = "requeue" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
-    if not can_requeue and any(given.get("requeue_on_drain") for given in options.values()):
-        sys.exit("the node is of an earlier release, which would ignore requeue_on_drain: upgrade the node")
-    if not can_requeue and any(given.get("unique") or given.get("expires") for given in schedules):
-        sys.exit("the node is of an earlier release, which would ignore unique and expires: upgrade the node")
     return {"lost_after": marks("_tandem_lost_after", str), "defaults": options, "schedules": schedules}
 
 
@@ -3563,7 +3551,6 @@ def serve(
         {h.__name__ for h in handlers if test(h)} for test in (_streams, _is_async, _takes_bytes)
     )
     _worker.binary = binary
-    _worker.can_report = "background" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
     declared = _declarations()
     if _worker.code_hash:
         declared["code_hash"] = _worker.code_hash
@@ -3578,7 +3565,7 @@ def serve(
     _unbuffer_new_streams()
     _enable_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
-    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags", "owners", "floats"]
+    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags", "owners", "floats", "repeats"]
     if _worker.concurrency > 1:
         features.append("settle")
     if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.

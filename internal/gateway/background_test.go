@@ -55,7 +55,7 @@ func TestPlan_wrongHeadersAreRefused(t *testing.T) {
 		w.expect(400, want, postDouble, "1", strings.Split("X-Tandem-"+strings.ReplaceAll(headers, "|", "|X-Tandem-"), "|")...)
 	}
 	w.expect(400, "ends with its client", postDouble+"?call=true", "1", "Prefer: respond-async")
-	w.expect(200, "2", postDouble+"?background=true", "1", "X-Tandem-After-Any: false")
+	w.expect(200, "2", postDouble, "1", "X-Tandem-After-Any: false")
 }
 
 func TestBackground(t *testing.T) {

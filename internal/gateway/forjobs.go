@@ -109,7 +109,7 @@ func (f *ForJobs) handler() http.Handler {
 	}
 	mux.Handle("GET "+attempt.AfterPath, handler(f.g.serveAfter))
 	guard := &web.Guard{Where: "node", Delegates: f.admit, WatchDelegate: f.watch, Count: countResponses(f.g.cfg.Meters, mux)}
-	return guard.Protect(web.WhileValid(web.Traced(mux)), f.g.cfg.Logger)
+	return guard.Protect(web.WhileValid(web.Traced(refuseOutdated(mux))), f.g.cfg.Logger)
 }
 
 // checksOwner reports whether the handler of r limits a client with the scope call to the work of its owner, and to the

@@ -193,7 +193,7 @@ func New(cfg Config) *Gateway {
 	guard.OtherWorks = func() bool { return g.cfg.Fitness.Verdict().IsUnready }
 	guard.Standby = g.cfg.Standby
 	guard.Count = countResponses(g.cfg.Meters, mux)
-	routes := web.WithLinks(web.Traced(withParent(mux)), func() weblink.Address { return g.links.Load().Address() })
+	routes := web.WithLinks(web.Traced(refuseOutdated(withParent(mux))), func() weblink.Address { return g.links.Load().Address() })
 	guarded := guard.Protect(web.WhileValid(g.closeWhenStopping(routes)), g.cfg.Logger)
 	if g.cfg.Share != nil {
 		g.cfg.Share(guarded)

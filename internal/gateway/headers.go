@@ -14,7 +14,10 @@ import (
 // startHeaders has the headers that a request may have if it starts work: those of [Options], and those that clients and
 // servers add to any request.
 var startHeaders = sync.OnceValue(func() map[string]bool {
-	names := map[string]bool{api.HeaderReads: true, web.HeaderAs: true, web.HeaderPart: true, webcore.HeaderFailover: true, webcore.HeaderServers: true}
+	names := map[string]bool{
+		api.HeaderClient: true, api.HeaderReads: true, web.HeaderAs: true, web.HeaderPart: true,
+		webcore.HeaderFailover: true, webcore.HeaderServers: true,
+	}
 	for _, input := range []reflect.Type{reflect.TypeFor[Options](), reflect.TypeFor[Caller]()} {
 		for _, field := range reflect.VisibleFields(input) {
 			names[field.Tag.Get("header")] = true

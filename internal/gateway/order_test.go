@@ -21,7 +21,7 @@ func TestOrder_headersQueueARun(t *testing.T) {
 	const double = "POST /v1/actors/math/double"
 	w.expect(202, `"priority":-7`, double, "1", "X-Tandem-Priority: -7")
 	w.expect(202, `"state":"queued"`, double, "1", "X-Tandem-Priority: 0")
-	w.expect(202, `"group":"été 100%"`, double+"?ordered=true", "1", "X-Tandem-Group: "+url.PathEscape("été 100%"), "X-Tandem-Replace: true")
+	w.expect(202, `"group":"été 100%"`, double+"", "1", "X-Tandem-Group: "+url.PathEscape("été 100%"), "X-Tandem-Replace: true")
 	w.expect(200, "2", double, "1", "X-Tandem-Replace: false")
 
 	const key = "Idempotency-Key: k"
@@ -66,7 +66,7 @@ func TestOrder_leavesTheHashOfOtherRequests(t *testing.T) {
 	in := &runInput{Name: "sh", program: new(api.Program), Options: Options{Key: "k", Type: web.JSON, mode: api.Mode{Spec: job.Spec{Unattended: job.MaxCleanup}, Queue: true}}}
 	b := g.newBody(t.Context())
 	defer b.Free()
-	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/exec/sh?arg=a&ordered=true", strings.NewReader("null"))
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/exec/sh?arg=a", strings.NewReader("null"))
 	got, err := b.readArgument(httptest.NewRecorder(), r, in, 1<<20)
 	if want := sha256.Sum256([]byte(`"sh" "" "application/json" true program "arg=a" null`)); err != nil || got[0] != want {
 		t.Errorf("the hash is %x, %v, want %x", got, err, want)

@@ -102,9 +102,6 @@ func (in *runInput) describe(owner string, query url.Values, format string) []by
 	}
 	_, _ = fmt.Fprintf(&text, "%q %q %q %t ", in.Name, in.Endpoint, in.Type, in.mode.Unattended > 0)
 	if in.program != nil {
-		query.Del(api.ParamOrdered)
-		query.Del(api.ParamBackground)
-		query.Del(api.ParamExtras)
 		query.Del(api.ParamCall)
 		query.Del(api.ParamTied)
 		query.Del(api.ParamRun)

@@ -19,6 +19,8 @@ func TestVersion_isTheSameEverywhere(t *testing.T) {
 		{"Dockerfile", `(?m)^ARG VERSION=(\S+)`},
 		{"deploy/compose.yaml", `image: tandem:(\S+)`},
 		{"clients/python/pyproject.toml", `(?m)^version = "(.+)"`},
+		{"clients/python/src/tandem/_route.py", `(?m)^VERSION = "(.+?)"`},
+		{"clients/typescript/src/route.ts", `const version = "(.+)"`},
 		{"package.json", `"version": "(.+)"`},
 		{"package-lock.json", `"name": "tandem-actors",\s+"version": "(.+)"`},
 	} {

@@ -55,8 +55,7 @@ class After(_Ended):
         from http.client import HTTPConnection
 
         if not self._url:
-            why = self._problem or "the node does not offer them: upgrade the node"
-            raise RuntimeError(f"read the results of earlier work: {why}")
+            raise RuntimeError(f"read the results of earlier work: {self._problem}")
         _, _, host, path = self._url.split("/", 3)
         connection = HTTPConnection(host, timeout=_AFTER_SILENCE)
         reads = "tandem-values" if After._parse else "plain"

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import os
-import sys
 from typing import Any, Callable, TypeVar
 
 from .state import _worker
@@ -99,23 +97,13 @@ def _marker(name: str, value: object) -> Callable[[Handler], Handler]:
 
 
 def _declarations() -> dict[str, Any]:
-    """Returns the members of hello that come from decorators. It exits if the node would ignore one."""
+    """Returns the members of hello that come from decorators."""
 
     def marks(mark: str, kind: type) -> dict[str, Any]:
         return {name: v for name, h in _worker.handlers.items() if isinstance(v := getattr(h, mark, None), kind)}
 
     options = {name: given for name, given in marks("_tandem_defaults", dict).items() if given}
     schedules = [{"endpoint": name, **given} for name, given in marks("_tandem_schedule", dict).items() if given]
-    if (options or schedules) and not _worker.can_report:
-        sys.exit(
-            "the node is of an earlier release, which would ignore the retries, timeouts and schedules of "
-            "functions: upgrade the node"
-        )
-    can_requeue = "requeue" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
-    if not can_requeue and any(given.get("requeue_on_drain") for given in options.values()):
-        sys.exit("the node is of an earlier release, which would ignore requeue_on_drain: upgrade the node")
-    if not can_requeue and any(given.get("unique") or given.get("expires") for given in schedules):
-        sys.exit("the node is of an earlier release, which would ignore unique and expires: upgrade the node")
     return {"lost_after": marks("_tandem_lost_after", str), "defaults": options, "schedules": schedules}
 
 

@@ -83,7 +83,7 @@ class Job:
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
         self._may_move: bool = get("may_move", False)  # A mismatch returns its run to the queue.
         self._is_plain: bool = get("plain", False)  # The argument only looks like a message of the package tandem.
-        self._format: str = get("format", "")  # Of the argument. Nodes up to release 0.6 name none.
+        self._format: str = get("format", "")  # Of the argument. A stored run may have none.
         self._is_run = get("attempt") is not None
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
         self._borrowed: set[int] = set()  # The threads of pools that run what the job began before any cancel.
@@ -138,7 +138,7 @@ class Job:
         """Says how far the job is, in whole numbers. Its run shows the latest report. Async code does not await it."""
         if not (0 <= done < 1 << 63 and 0 <= (total or 0) < 1 << 63):
             raise ValueError(f"progress takes counts from 0, unlike {done!r} of {total!r}")
-        if self.id and _worker.can_report:
+        if self.id:
             self._shielded(self._report, (int(done), int(total or 0), str(text or "")[:256]))
 
     def _report(self, progress: tuple[int, int, str]) -> None:

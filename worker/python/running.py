@@ -227,7 +227,7 @@ def _failure(job: Job, error: BaseException) -> str:
     if inspect.getattr_static(error, "_tandem_done", False):  # It is from after the work.
         if _worker.stop_signal:
             return _signal_failure()
-        code = {"done": True, "no_retry": True}  # Nodes of release 0.6.0 know only no_retry.
+        code = {"done": True}
     with contextlib.suppress(Exception):  # The package tandem describes the errors of its functions itself.
         return _members(**{**getattr(error, "_tandem_members"), **code})
     trace, kind = traceback.format_exc()[-_PIECE:], type(error).__name__

@@ -64,7 +64,6 @@ def serve(
         {h.__name__ for h in handlers if test(h)} for test in (_streams, _is_async, _takes_bytes)
     )
     _worker.binary = binary
-    _worker.can_report = "background" in os.environ.get("TANDEM_WORKER_FEATURES", "").split(",")
     declared = _declarations()
     if _worker.code_hash:
         declared["code_hash"] = _worker.code_hash
@@ -79,7 +78,7 @@ def serve(
     _unbuffer_new_streams()
     _enable_signal(True)
     endpoints = [{"name": h.__name__, "streams": _streams(h)} for h in handlers]
-    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags", "owners", "floats"]
+    features = ["clean", "concurrent", "flow", "binary", "parts", "ping", "tags", "owners", "floats", "repeats"]
     if _worker.concurrency > 1:
         features.append("settle")
     if _worker.concurrency == 1 and _worker.handlers.keys() - _worker.are_async:  # The main thread runs plain handlers.

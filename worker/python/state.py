@@ -46,7 +46,6 @@ class _Worker:
         self.for_threads: queue.SimpleQueue[Callable[[], Any]] = queue.SimpleQueue()
         self.threads = 0  # How many threads take jobs from for_threads.
         self.tracers: dict[int, Callable[[Any], Any] | None] = {}  # By thread; see _thread_tracer.
-        self.can_report = False  # Whether the node takes progress.
         self.has_interrupted = False  # Whether any cancel was not safe.
         self.context = contextvars.Context()  # Each job gets a copy.
         self.main = threading.main_thread().ident or 0

@@ -1,14 +1,11 @@
 """An app whose functions return values with tags. Each has the name of its entry in VALUES."""
 
-import contextlib
 import dataclasses
 import enum
-import json
 import math
 import uuid
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
-from http.client import HTTPConnection
 from pathlib import Path
 from typing import Annotated, Any
 from zoneinfo import ZoneInfo
@@ -17,7 +14,6 @@ import numpy as np
 import pydantic
 
 import tandem
-from tandem._signature import Signature
 
 app = tandem.App("answers", workers=1)
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -173,17 +169,6 @@ def seconds(span: timedelta, fails: bool = False) -> float:
     if fails:
         raise ValueError(f"{span.total_seconds()} seconds")
     return span.total_seconds()
-
-
-@app.function
-def as_released() -> str:
-    """Reads the earlier result as the package of release 0.6 does, which names no format and ignores it."""
-    after = tandem.current_job().after
-    _, _, host, path = after._url.split("/", 3)
-    with contextlib.closing(HTTPConnection(host)) as connection:
-        connection.request("GET", f"/{path}?part=result", headers={"Authorization": "Bearer " + after._token})
-        line = json.loads(connection.getresponse().readline())
-    return repr(Signature(echo).read_result(line["result"], None))
 
 
 @app.function

@@ -73,10 +73,10 @@ def after(own: Path, other: Path, ways: list[str]) -> list[bool]:
 
 
 @app.function
-def as_on_an_old_node() -> int:
+def as_without_lending() -> int:
     from unittest.mock import patch
 
-    with patch.dict(os.environ), patch("tandem._calls.OLD_NODE_WAIT", 0):
+    with patch.dict(os.environ), patch("tandem._calls.CYCLE_WAIT", 0):
         del os.environ["TANDEM_JOB_LENDS"]
         return pid.remote()
 

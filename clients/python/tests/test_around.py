@@ -14,7 +14,8 @@ from tandem import _serve
 def run(app, message=None, **fields):
     """Runs the only function of app as a worker does."""
     (endpoint,) = app._endpoints.values()
-    job = SimpleNamespace(_is_plain=False, send=lambda _: asyncio.sleep(0), **fields)
+    job = SimpleNamespace(_may_move=False, _format="plain", _is_run=False, send=lambda _: asyncio.sleep(0))
+    vars(job).update(fields)
     result = endpoint.handler(job, message)
     return asyncio.run(result) if inspect.iscoroutine(result) else list(result or ())
 

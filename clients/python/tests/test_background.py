@@ -10,7 +10,7 @@ import pytest
 import test_network
 from background import Declared, delegate, doze, flaky, learn, miscount, poll, rarely, remind, slow, split
 from support import eventually, written
-from test_network import frames, refusal
+from test_network import frames
 
 import tandem
 
@@ -21,10 +21,6 @@ script = test_network.script
 def local(shop_cluster):
     with shop_cluster.client() as client:
         yield client
-
-
-def unknown(parameter):
-    return refusal(422, "invalid", errors=[{"location": f"query.{parameter}", "message": "unknown query parameter"}])
 
 
 def test_a_function_has_defaults_which_options_override(local):
@@ -251,15 +247,16 @@ def test_a_function_declares_a_cron():
     assert app._endpoints["sync"].handler._tandem_schedule == {"cron": "@daily", "unique": "u", "expires": "1m"}
 
 
-def test_schedules_come_in_pages_or_all_at_once_from_an_earlier_gateway(connect, script):
+def test_schedules_come_in_pages(connect, script):
     def page(names, after=""):
         return 200, "application/json", json.dumps({"schedules": [{"name": name} for name in names], "next": after})
 
-    url, paths = script(page("a", "ann/a"), page("b"), unknown("limit"), page("ab"))
+    url, paths = script(page("a", "ann/a"), page("b"), page("b"))
     client = connect(url)
     assert [schedule.name for schedule in client.schedules()] == ["a", "b"]
     assert [schedule.name for schedule in client.schedules(name="b")] == ["b"]
     assert "after=ann%2Fa" in paths[1]
+    assert "name=b" in paths[2]
 
 
 def test_a_client_manages_schedules(client):
@@ -292,25 +289,17 @@ def test_a_schedule_needs_cron_and_no_argument():
         tandem.App("a").function(timezone="UTC")
 
 
-def test_an_earlier_gateway_cannot_ignore_an_option(connect, script):
-    url, paths = script(unknown("background"))
-    with pytest.raises(tandem.BadRequest, match="earlier release"):
-        connect(url).start("a/b", retries=0)
-    assert ["background=true" in path for path in paths] == [True]
-
-
-def test_a_queued_call_works_with_an_earlier_gateway_and_is_never_sent_twice(script):
-    app, started = tandem.App("old"), {"type": "started", "run": {"id": "x", "state": "queued", "priority": 1}}
+def test_a_queued_call_is_never_sent_twice(script):
+    app, started = tandem.App("queued"), {"type": "started", "run": {"id": "x", "state": "queued", "priority": 1}}
 
     @app.function
     def one() -> int: ...
 
     ok = {"type": "end", "result": 1, "run": {"id": "x", "state": "ok"}}
     busy = {"type": "end", "problem": {"status": 503, "code": "busy"}}
-    accepted = 202, "application/json", '{"id": "x"}'
-    url, paths = script(unknown("call"), accepted, frames(started, ok), frames(started, busy))
+    url, paths = script(frames(started, ok), frames(started, busy))
     app.connect(url)
     assert one.options(priority=1).remote() == 1
     with pytest.raises(tandem.ConnectionLost):
         one.options(priority=1).remote()
-    assert ["call=true" in path for path in paths] == [True, False, False, True]
+    assert ["call=true" in path for path in paths] == [True, True]

@@ -1,6 +1,5 @@
 """A run records the format of its values, and each reader gets one that it knows."""
 
-import ast
 import json
 import shutil
 import sys
@@ -85,7 +84,6 @@ def test_a_plain_value_that_looks_like_tags_stays(client, target, value):
     assert (run.format, run.result) == ("plain", value)
     assert result_of(client, "plain/show", after=run.id) == value
     assert answers.earlier.options(after=run.id).queue().result() == repr(value)
-    assert ast.literal_eval(answers.as_released.options(after=run.id).queue().result()) == value
 
 
 def test_a_plain_caller_cannot_pass_for_python(client):
@@ -95,8 +93,7 @@ def test_a_plain_caller_cannot_pass_for_python(client):
 
 def test_a_python_step_gets_its_own_types(client):
     run = answers.echo.queue((1, date(2026, 1, 2)))
-    for step in answers.earlier, answers.as_released:
-        assert step.options(after=run).queue().result() == repr((1, date(2026, 1, 2)))
+    assert answers.earlier.options(after=run).queue().result() == repr((1, date(2026, 1, 2)))
 
 
 def test_a_python_step_reads_the_same_whoever_has_queued_the_run(client):
@@ -119,15 +116,6 @@ def test_a_result_with_computed_fields_is_stored_as_json(cluster, client):
     stored = ask(cluster, f"/v1/runs/{run.id}", X_Tandem_Reads=_wire.TAGS)["result"]
     assert stored[-1] == {"side": 23999}
     assert len(_wire.to_json(stored)) <= 512 << 10
-
-
-def test_the_earlier_package_sends_and_reads_tags(cluster, client):
-    arguments, earlier = {"value": {"$tuple": [1]}, "$exact": 1}, {"User_Agent": "tandem-python"}
-    id = ask(cluster, "/v1/actors/answers/echo", arguments, X_Tandem_Queue="true", Prefer="respond-async", **earlier)[
-        "id"
-    ]
-    assert client.wait(id).result == [1]
-    assert ask(cluster, f"/v1/runs/{id}", **earlier)["result"] == {"$tuple": [1]}
 
 
 def test_a_schedule_keeps_its_format(cluster, client):

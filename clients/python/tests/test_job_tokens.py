@@ -91,7 +91,7 @@ def test_use_job_needs_a_pool_with_calls():
 
 @pytest.mark.parametrize(
     ("job", "want"),
-    [({"_over": True, "token": "old"}, "has ended"), ({"_over": False}, "update the copy of worker.py")],
+    [({"_over": True, "token": "old"}, "has ended"), ({"_over": False, "token": None}, "has no token")],
 )
 def test_a_job_without_a_valid_token_borrows_none(monkeypatch, job, want):
     monkeypatch.setenv("TANDEM_JOB_GATEWAY", "http://127.0.0.1:1")

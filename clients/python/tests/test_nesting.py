@@ -47,8 +47,8 @@ class TestOneMachine:
             assert client.call("js/depth", 2) == 2
 
     def test_a_call_does_not_hang_on_a_node_that_lends_nothing(self):
-        with pytest.raises(tandem.RemoteError, match=r"(?s)nesting -> nesting/pid: .* earlier release"):
-            nesting.as_on_an_old_node.remote()
+        with pytest.raises(tandem.RemoteError, match=r"(?s)nesting -> nesting/pid: .* setting calls"):
+            nesting.as_without_lending.remote()
 
     def test_trees_of_calls_give_the_plain_result_under_load(self):
         sizes = [7, 3, 4, 5, 2, 4, 3, 4]  # The first needs all further workers, and only depth first.

@@ -131,7 +131,7 @@ def test_a_gap_is_reported_after_the_rest(connect, script):
 
 
 def test_work_that_its_input_cannot_reach_is_canceled(connect, cluster, monkeypatch):
-    """Behind a load balancer, a gateway of an earlier release does not know the work of another one."""
+    """Behind a load balancer, a gateway may not know the work of another one."""
     path = tandem._wire.path
 
     def astray(*segments, **query):
@@ -262,7 +262,7 @@ def test_a_proxy_that_refuses(connect, script, monkeypatch):
 
 
 QUEUED = 202, "application/json", '{"id": "abcdef", "state": "queued"}'
-NO_IDS = refusal(422, "invalid", begun=False, errors=[{"location": "query.run"}])
+NO_IDS = refusal(422, "run-id", begun=False)
 
 
 def test_a_start_in_doubt_is_repeated_with_its_id(connect, script):
@@ -275,12 +275,12 @@ def test_a_start_in_doubt_is_repeated_with_its_id(connect, script):
     assert paths == [f"/prefix/v1/actors/a/b?run={caught.value.id}{rest}" for rest in ("&fresh=true", "")]
 
 
-def test_a_start_at_an_earlier_gateway_is_not_repeated(connect, script):
+def test_a_start_without_an_id_is_not_repeated(connect, script):
     url, paths = script(NO_IDS, None, NO_IDS, QUEUED)
     with pytest.raises(tandem.ConnectionLost):
         connect(url).start("a/b", queue=True)
     assert paths[1:] == ["/prefix/v1/actors/a/b"]
-    with pytest.raises(tandem.BadRequest, match="earlier release"):
+    with pytest.raises(tandem.BadRequest):
         connect(url).start("a/b", run_id=tandem.new_run_id())
 
 

@@ -47,23 +47,12 @@ def test_wrong_options_send_nothing(connect):
             client.start("a/b", **options)
 
 
-@pytest.mark.parametrize(("message", "code"), [("unexpected property", "old-gateway"), ("too long", "invalid")])
-def test_an_earlier_gateway_lacks_an_option_of_schedules(connect, serve, message, code):  # noqa: F811
-    errors = [{"location": "body.unique", "message": message}]
-    url, _ = serve(answering(422, "application/problem+json", status=422, code="invalid", errors=errors))
-    with pytest.raises(tandem.BadRequest) as caught:
-        connect(url).add_schedule("n", "a/b", cron="@daily", unique="u")
-    assert caught.value.code == code
-
-
-def test_an_earlier_gateway_starts_nothing(connect, serve):  # noqa: F811
-    unknown = [{"location": "query.ordered", "message": "unknown query parameter"}]
-    url, heads = serve(answering(422, "application/problem+json", status=422, code="invalid", errors=unknown))
-    with pytest.raises(tandem.BadRequest, match="earlier release") as caught:
+def test_the_order_is_sent_in_headers(connect, serve):  # noqa: F811
+    url, heads = serve(answering(422, "application/problem+json", status=422, code="invalid"))
+    with pytest.raises(tandem.BadRequest):
         connect(url).start_exec(("a", "b"), priority=2, group="a b", replace=True, at_once=3)
-    assert (caught.value.code, caught.value.begun) == ("old-gateway", False)
     head = heads.get()
-    assert head[0].startswith("POST /v1/exec/a?endpoint=b&ordered=true&run=")
+    assert head[0].startswith("POST /v1/exec/a?endpoint=b&run=")
     assert {"Queue: true", "Priority: 2", "Group: a%20b", "Replace: true", "At-Once: 3"} <= {h[9:] for h in head}
 
 

@@ -89,10 +89,3 @@ def test_lost_after_is_sent(connect, script):
         assert all(f"lost_after={sent}" in path for path in paths[-2:])
     with pytest.raises(ValueError, match="lost_after"):
         client.start("a/b", lost_after="soon")
-
-
-def test_lost_after_is_not_dropped_for_an_earlier_gateway(connect, script):
-    url, paths = script(refusal(422, "invalid", errors=[{"location": "query.run"}, {"location": "query.lost_after"}]))
-    with pytest.raises(tandem.BadRequest, match="upgrade the gateway"):
-        connect(url).start("a/b", queue=True, lost_after=60)
-    assert len(paths) == 1

@@ -57,19 +57,10 @@ def test_text_is_only_text(shop_cluster, client):
     assert shop.echo.attach(client.start("shop/echo", {"value": TEXT}).id).result() == TEXT
 
 
-def test_the_content_type_or_the_earlier_package_declares_the_format(shop_cluster):
+def test_the_content_type_declares_the_format(shop_cluster):
     for body, kind in (PACKED, _wire.BYTES), (json.dumps(TEXT).encode(), _wire.JSON):
         assert post(shop_cluster, body, kind + "; format=tandem-values") == 2
-        assert post(shop_cluster, body, kind, agent="tandem-python") == 2
-
-
-def test_the_earlier_package_may_have_another_user_agent(shop_cluster, monkeypatch):
-    monkeypatch.setattr(_wire, "_TAGGED", "")
-    with shop_cluster.client(headers={"User-Agent": "mine", _wire.READS: ""}) as client:
-        assert client.call("shop/size", _wire.Pieces([PACKED])) == 2
-        assert client.wait(client.start("shop/size", _wire.Pieces([PACKED]), queue=True).id).result == 2
-        arguments = {"value": {"$tuple": [1]}, "$exact": 1}
-        assert client.wait(client.start("shop/echo", arguments, queue=True).id).result == {"$tuple": [1]}
+        assert "update the package" in post(shop_cluster, body, kind, agent="tandem-python")
 
 
 def test_lists_and_pages_have_no_tags(shop_cluster):

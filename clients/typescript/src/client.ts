@@ -12,7 +12,7 @@ import {
   type Attempts, complete, type ExecOptions, inputWith, type Pool, type ProgramOptions, programRequest,
   type SpawnOptions,
 } from "./programs.js";
-import { idOf, type QueueOptions, type RunID, withQueueOptions } from "./queue.js";
+import { hasBackground, hasOrder, idOf, type QueueOptions, type RunID, withQueueOptions } from "./queue.js";
 import { renewalOf, repeating } from "./repeat.js";
 import { type ClientOptions, Route } from "./route.js";
 import * as runs from "./runs.js";
@@ -359,7 +359,7 @@ async function call<Result>(
   checkFilled({ key });
   const plain = actorRequest(target, arg);
   const request = withQueueOptions(plain, options);
-  const isQueued = request.query?.ordered ?? request.query?.background;
+  const isQueued = hasOrder(options) || hasBackground(options) || undefined;
   const lease = runs.leaseOf(options);
   if (lease && !isQueued) throw new TypeError("lostAfter is for a queued call; add an option of the queue, such as retries");
   request.query = { ...request.query, call: isQueued, lost_after: lease };

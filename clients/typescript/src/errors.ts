@@ -84,7 +84,7 @@ export class RemoteError extends TandemError {
   }
 }
 
-/** A Go actor has rejected its argument. Programs of earlier releases catch that as a RemoteError. */
+/** A Go actor has rejected its argument. Like its other errors, that is a RemoteError. */
 class Rejected extends RemoteError {}
 
 /** The gateway or the worker has rejected the input. If a Go actor has, the error may also be a `RemoteError`. */
@@ -210,12 +210,8 @@ export class OutputLost extends TandemError {
   }
 }
 
-/** These codes mean that the work has not begun, also from older gateways, which do not say so. */
+/** Only the answer to a POST says whether work has begun. These codes mean that nothing was done. */
 const refusals = new Set(["busy", "starting", "draining", "not-ready"]);
-
-const isAboutBackgroundParameter = ({ location = "" }): boolean => /^query\.(background|extras|call|tree|chain|attempt)$/.test(location);
-
-const newerScheduleOptions = /^body\.(unique|expires|deploy_wait|requeue_on_drain)$/;
 
 /** Returns the error of the class that fits a problem. */
 export function errorOf(problem: Problem): TandemError {
@@ -226,26 +222,6 @@ export function errorOf(problem: Problem): TandemError {
   if (code === "failed") return problem.rejected ? new Rejected(problem) : new RemoteError(problem);
   if (code === "no-storage" && isRefusal) { // Its hint is about headers.
     return new Unavailable({ ...problem, hint: "send less, or add a node with more room" });
-  }
-  if (problem.errors?.some((each) => isAboutBackgroundParameter(each) && /unknown/.test(each.message ?? "unknown"))) {
-    const detail = "the gateway is of an earlier release, which lacks one of these options: retries, delays, unique runs, trees, chains, queued calls or a newer one";
-    return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
-  }
-  if (problem.errors?.some((each) => newerScheduleOptions.test(each.location ?? "") && each.message === "unexpected property")) {
-    const detail = "the gateway is of an earlier release, which does not know an option of this schedule";
-    return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
-  }
-  if (problem.errors?.some((each) => each.location === "query.lost_after")) {
-    const detail = "the gateway is of an earlier release, which does not know lostAfter";
-    return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
-  }
-  if (problem.errors?.some((each) => each.location === "query.ordered")) {
-    const detail = "the gateway is of an earlier release, which knows no priorities, groups and limits of batches";
-    return new BadRequest({ status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
-  }
-  if (problem.errors?.some((each) => each.location === "query.run")) {
-    const detail = "the gateway is of an earlier release, which chooses the id of each run itself";
-    return new BadRequest({ status, code: "run-id", detail, hint: "upgrade the gateway, or pass a key", begun: false });
   }
   if (code === "body" && isRefusal) return new Unavailable(problem); // The upload has stalled or broken off.
   if (code === "key-running" || (isRefusal && [429, 502, 503].includes(status))) return new Unavailable(problem);

@@ -19,7 +19,7 @@ export interface Frame {
   instance?: string;
   value?: unknown;
   result?: unknown;
-  /** Older gateways send output that is not UTF-8 here, as base64. */
+  /** In lines of JSON, output that is not UTF-8 is here, as base64. */
   bytes?: string;
   problem?: Problem;
   exit?: Exit;

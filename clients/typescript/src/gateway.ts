@@ -148,10 +148,6 @@ export class Gateway {
     try {
       const response = await this.#send({ ...request, headers }, connection);
       const type = response.headers.get("Content-Type") ?? "";
-      if (type === "application/octet-stream" && response.headers.has("X-Tandem-Context")) { // An older gateway.
-        yield { type: "end", result: new Uint8Array(await (await connection.read(response)).arrayBuffer()) };
-        return;
-      }
       if (!response.body || !(type.startsWith(framesType) || type.startsWith(linesType))) throw this.#foreign(response);
       connection.answered();
       const isLate = performance.now() - connection.countsFrom > maxLag;

@@ -12,7 +12,7 @@ export class Learned {
   readonly #file: string;
   readonly #own: string;
 
-  /** own has the stamp and the URLs of the login's list, because release 0.6 saves no stamp. */
+  /** own has the stamp and the URLs of the login's list, because a login may have no stamp. */
   constructor(logins: string, gateway: string, ca: string, own: readonly string[]) {
     const path = builtin("node:path");
     this.#logins = logins;

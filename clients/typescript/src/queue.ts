@@ -138,21 +138,21 @@ function backgroundHeaders(options: QueuedRunOptions): Record<string, string> {
   };
 }
 
-/** The headers that gateways of release 0.5 know. */
-const OLD_HEADER = /^X-Tandem-(Retries|Retry-On|Retry-Delay|Delay|At|Expires|Unique|Run|After|After-Tree|After-Any)$/;
+/** Reports whether options give a run a priority, a group or a limit. */
+export const hasOrder = (options: QueuedRunOptions): boolean => Object.keys(orderHeaders(options)).length > 0;
 
-/** Returns request with these options. An earlier gateway would ignore the headers, but refuses the query. */
+/** Reports whether options have any of the others that need the queue. */
+export const hasBackground = (options: QueuedRunOptions): boolean => Object.keys(backgroundHeaders(options)).length > 0;
+
+/** Returns request with these options. */
 export function withQueueOptions(request: Request, options: QueuedRunOptions): Request {
   const [order, background] = [orderHeaders(options), backgroundHeaders(options)];
-  const hasAny = (headers: object): true | undefined => Object.keys(headers).length > 0 || undefined;
   const ids = idsOf(options.after ?? []);
   if (ids.length > maxHeaderIDs) {
     if (typeof request.body === "object") throw new TypeError("the argument of a queued run must be JSON");
     request = { ...request, body: `${ids.join("\n")}\n${request.body ?? ""}` };
   }
-  const extras = ids.length > 1 || Object.keys(background).some((name) => !OLD_HEADER.test(name)) || undefined;
-  const query = { ...request.query, ordered: hasAny(order), background: hasAny(background), extras };
-  return { ...request, query, headers: { ...request.headers, ...order, ...background } };
+  return { ...request, headers: { ...request.headers, ...order, ...background } };
 }
 
 export function retryOnText(retryOn: readonly string[]): string {

@@ -13,6 +13,9 @@ import { Upload } from "./upload.js";
 import { clientUserName } from "./user.js";
 import { Slots, within } from "./waiting.js";
 
+/** Gateways refuse a package that is too old for them. */
+const version = "0.8.0";
+
 /** How many milliseconds each request of a probe may take. */
 const probeTimeout = 10_000;
 
@@ -194,8 +197,7 @@ export class Route implements Server {
     const init = { ...request, upload };
     // With it, the bare address of a server leads to its gateway. A browser would have to ask before it sends that.
     if (!isBrowser) init.headers.set("X-Tandem-Part", "gateway");
-    // With the first header alone, this would be a client of release 0.6.
-    if (!isBrowser && !init.headers.has("X-Tandem-Reads")) init.headers.set("X-Tandem-Reads", "plain");
+    if (!isBrowser) init.headers.set("X-Tandem-Client", version);
     if (this.saved?.ca && this.#stamp) {
       init.headers.set("X-Tandem-Servers", this.#stamp);
       return fetchTrusting(this.saved, url, init, onSent).then((response) => this.#learn(response));

@@ -10,7 +10,7 @@ import { pageLeft, pageShown } from "./page.js";
 import { offline } from "./offline.js";
 import { checkFilled } from "./options.js";
 import { type Parent, parentHeader } from "./parent.js";
-import { type QueuedRunOptions, withQueueOptions } from "./queue.js";
+import { hasBackground, hasOrder, type QueuedRunOptions, withQueueOptions } from "./queue.js";
 import { sendStart } from "./start.js";
 import { duration, onAbort, sleep, within } from "./waiting.js";
 import { type CancelAnswer, jsonRequest, type LogOptions, sendCancel } from "./work.js";
@@ -59,7 +59,7 @@ export interface Run<Result = unknown> {
   tick?: string;
   /** Whether the drain of its node has canceled it. */
   drained?: boolean;
-  /** How its caller has written the arguments: `plain`, `go`, `go-durations`, or `tandem-values`. Absent up to release 0.6. */
+  /** How its caller has written the arguments: `plain`, `go`, `go-durations`, or `tandem-values`. It may be absent. */
   format?: string;
   progress?: Progress;
   /** Why a queued run has not begun, if the servers can tell. */
@@ -231,12 +231,12 @@ export function leaseOf({ lostAfter }: StartOptions): string | undefined {
 /** Sends a request that queues a run, and makes sure that the run has the order that options ask for. */
 async function enqueue(gateway: Gateway, request: Request, options: StartOptions): Promise<Run> {
   const run = await sendStart<Run>(gateway, request, options.runId);
-  if (!request.query?.ordered || request.query.background) return run; // A unique run may be older, with another order.
+  if (!hasOrder(options) || hasBackground(options)) return run; // A unique run may be older, with another order.
   if ((run.priority ?? 0) === (options.priority ?? 0) && run.group === options.group) return run;
   const detail = "the gateway has ignored the priority or the group";
   await cancel(gateway, run.id, { reason: detail });
-  const hint = "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem";
-  throw new TandemError({ code: "old-gateway", detail: `run ${run.id} was canceled, because ${detail}`, hint });
+  const hint = "let proxies pass on all headers that begin with X-Tandem";
+  throw new TandemError({ code: "headers-lost", detail: `run ${run.id} was canceled, because ${detail}`, hint });
 }
 
 export async function start(gateway: Gateway, plain: Request, parent: Parent, options: StartOptions): Promise<Run> {
@@ -244,7 +244,7 @@ export async function start(gateway: Gateway, plain: Request, parent: Parent, op
   const { label, batch, key, unattended, timeout, signal, priority, group, atOnce } = options;
   checkFilled({ key, batch });
   const request = withQueueOptions(plain, options);
-  const queue = options.queue || [priority, group, atOnce, request.query?.background].some((option) => option !== undefined);
+  const queue = options.queue || hasBackground(options) || [priority, group, atOnce].some((option) => option !== undefined);
   const headers = {
     ...request.headers,
     "Prefer": "respond-async",

@@ -66,7 +66,6 @@ export function choose(url: string | URL | undefined, use: string | undefined, h
     throw new TypeError(`${noGateway}; ${why}`);
   }
   const name = variable("TANDEM_USE");
-  // A pool sets "local" for clients of earlier releases.
   if (variable("TANDEM_JOB_NO_LOGIN") && !name) return withoutLogin(hasToken);
   const found = name ? named(name, "$TANDEM_USE") : (local() ?? current());
   if (found) return found;

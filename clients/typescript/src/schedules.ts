@@ -1,7 +1,6 @@
 // Schedules: runs that the cluster queues at certain times.
 
-import { BadRequest, NotFound } from "./errors.js";
-import type { Gateway, Request } from "./gateway.js";
+import type { Gateway } from "./gateway.js";
 import { stringify } from "./json.js";
 import { checkUTF8 } from "./loss.js";
 import { offline } from "./offline.js";
@@ -66,35 +65,21 @@ function pathOf(name: string): string[] {
   return ["schedules", name];
 }
 
-/** Is like gateway.json, but says so if the gateway is too old for schedules. */
-async function send<T>(gateway: Gateway, request: Request): Promise<T> {
-  return gateway.json<T>(request).catch((error: unknown) => {
-    if (!(error instanceof NotFound) || error.code !== "no-operation") throw error;
-    const detail = "the gateway is of an earlier release, which knows no schedules";
-    throw new BadRequest({ status: error.status, code: "old-gateway", detail, hint: "upgrade the gateway", begun: false });
-  });
-}
-
 /** How many schedules one request asks for, so that no proxy times out. */
 const pageSize = 1024;
 
 export async function list(gateway: Gateway, { by, name, signal }: ScheduleOptions & { name?: string }): Promise<Schedule[]> {
   type Page = { schedules: Schedule[]; next?: string };
   const get = (query: object): Promise<Page> =>
-    send(gateway, { method: "GET", path: ["schedules"], query: { by, ...query }, signal, deadline: gateway.briefDeadline() });
-  let all: Schedule[] = [];
-  try {
-    let after: string | undefined;
-    do {
-      const page: Page = await get({ name, limit: pageSize, after });
-      all.push(...page.schedules);
-      after = page.next;
-    } while (after);
-  } catch (error) {
-    if (!(error instanceof BadRequest) || error.code !== "invalid") throw error;
-    all = (await get({})).schedules; // A gateway of an earlier release has no pages.
-  }
-  return all.filter((schedule) => name === undefined || schedule.name === name);
+    gateway.json({ method: "GET", path: ["schedules"], query: { by, ...query }, signal, deadline: gateway.briefDeadline() });
+  const all: Schedule[] = [];
+  let after: string | undefined;
+  do {
+    const page: Page = await get({ name, limit: pageSize, after });
+    all.push(...page.schedules);
+    after = page.next;
+  } while (after);
+  return all;
 }
 
 export function add(gateway: Gateway, name: string, target: Target, options: AddScheduleOptions): Promise<Schedule> {
@@ -118,7 +103,7 @@ export function add(gateway: Gateway, name: string, target: Target, options: Add
   const recorder = offline.recorder?.();
   if (recorder) return recorder({ path: pathOf(name), body }, options) as Promise<Schedule>;
   const headers = { "Content-Type": "application/json" };
-  return send(gateway, { method: "PUT", path: pathOf(name), headers, body, signal, deadline: gateway.queueDeadline() });
+  return gateway.json({ method: "PUT", path: pathOf(name), headers, body, signal, deadline: gateway.queueDeadline() });
 }
 
 export function change(
@@ -127,9 +112,9 @@ export function change(
   action: "pause" | "resume" | "run",
   { by, signal }: ScheduleOptions,
 ): Promise<Schedule> {
-  return send(gateway, { method: "POST", path: [...pathOf(name), action], query: { by }, signal, deadline: gateway.queueDeadline() });
+  return gateway.json({ method: "POST", path: [...pathOf(name), action], query: { by }, signal, deadline: gateway.queueDeadline() });
 }
 
 export function remove(gateway: Gateway, name: string, { by, signal }: ScheduleOptions): Promise<Schedule> {
-  return send(gateway, { method: "DELETE", path: pathOf(name), query: { by }, signal, deadline: gateway.queueDeadline() });
+  return gateway.json({ method: "DELETE", path: pathOf(name), query: { by }, signal, deadline: gateway.queueDeadline() });
 }

@@ -58,7 +58,7 @@ async function sendWithId<T>(gateway: Gateway, request: Request, chosen: string 
   } catch (error) {
     if (!(error instanceof TandemError)) throw error;
     const doubt = doubts.at(-1);
-    if (!doubt && !chosen && !id && error.code === "run-id") return gateway.json(request); // An earlier gateway, or a wrong clock.
+    if (!doubt && !chosen && !id && error.code === "run-id") return gateway.json(request); // A wrong clock, or the token of a job.
     if (doubt || (error instanceof Timeout && error.begun)) error.runId = run;
     if (!doubt || (error.begun && error !== doubt)) throw error;
     const how = hasKey ? "the same key" : `${id ? "id" : "runId"}: "${run}"`;

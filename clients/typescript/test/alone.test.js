@@ -17,7 +17,7 @@ const { FrameParser } = await internal("frames.js");
 describe("a start in doubt", () => {
   const lost = (response) => response.destroy();
   const queued = (response) => response.writeHead(202, { "Content-Type": "application/json" }).end("{}");
-  const noIDs = problem({ status: 422, code: "invalid", errors: [{ location: "query.run" }] });
+  const noIDs = problem({ status: 422, code: "run-id", begun: false });
 
   test("is repeated with its id", async (t) => {
     const { client, requests } = await serving(t, [lost, noIDs, problem({ status: 502, code: "link-lost" }), queued]);
@@ -48,7 +48,7 @@ describe("a start in doubt", () => {
     assert.deepEqual(requests.map(({ url }) => url.match(/run|fresh/g)), [["run", "fresh"], null, ["run", "fresh"], ["run"]]);
   });
 
-  test("is not repeated at an earlier gateway", async (t) => {
+  test("is not repeated without an id", async (t) => {
     const { client, requests } = await serving(t, [noIDs, lost, queued]);
     await assert.rejects(client.start("a/b", 1, { queue: true }), { name: "ConnectionLost" });
     assert.equal(requests[1].url, "/base/v1/actors/a/b");
@@ -56,13 +56,12 @@ describe("a start in doubt", () => {
 });
 
 describe("priorities and groups", () => {
-  test("an earlier gateway starts nothing", async (t) => {
-    const errors = [{ location: "query.ordered", message: "unknown query parameter" }];
-    const { client, requests } = await serving(t, [problem({ status: 422, code: "invalid", errors })]);
+  test("are sent in headers", async (t) => {
+    const { client, requests } = await serving(t, [problem({ status: 422, code: "invalid" })]);
     const options = { priority: 2, group: "a b", replace: true, atOnce: 3 };
-    await assert.rejects(client.start("a/b", 1, options), { name: "BadRequest", code: "old-gateway", begun: false });
+    await assert.rejects(client.start("a/b", 1, options), { name: "BadRequest" });
     const [{ url, headers }] = requests;
-    assert.equal(url.split("&run=")[0], "/base/v1/actors/a/b?ordered=true");
+    assert.equal(url.split("?run=")[0], "/base/v1/actors/a/b");
     const sent = ["queue", "priority", "group", "replace", "at-once"].map((name) => headers[`x-tandem-${name}`]);
     assert.deepEqual(sent, ["true", "2", "a%20b", "true", "3"]);
   });
@@ -71,7 +70,7 @@ describe("priorities and groups", () => {
     const run = (response) => response.writeHead(202, { "Content-Type": "application/json" })
       .end(JSON.stringify({ id: "abcdef", state: "queued", node: { name: "", uuid: "0".repeat(32) } }));
     const { client, requests } = await serving(t, [run, run]);
-    await assert.rejects(client.start("a/b", 1, { group: "g" }), { code: "old-gateway" });
+    await assert.rejects(client.start("a/b", 1, { group: "g" }), { code: "headers-lost" });
     assert.deepEqual(requests.map(({ method }) => method), ["POST", "DELETE"]);
   });
 
@@ -320,12 +319,6 @@ test("bytes of another realm are bytes, as under Jest", async (t) => {
     await client.call("a/b", runInNewContext(code));
     assert.equal(requests.at(-1).headers["content-type"], "application/octet-stream");
   }
-});
-
-test("an older gateway answers bytes without frames", async (t) => {
-  const headers = { "Content-Type": "application/octet-stream", "X-Tandem-Context": "abcdef" };
-  const { client } = await serving(t, [(response) => response.writeHead(200, headers).end("a")]);
-  assert.deepEqual(await client.call("a/b", Uint8Array.of(1)), Uint8Array.of(97));
 });
 
 test("an abort ends a loop over values that have already arrived", async (t) => {

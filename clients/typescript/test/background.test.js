@@ -6,9 +6,9 @@ import { test } from "node:test";
 import { lines, problem, serving } from "./mock.js";
 
 const answer = (body) => (response) => response.writeHead(200).end(JSON.stringify({ id: "abcdef", ...body }));
-const unknown = (...names) => problem({ status: 422, errors: names.map((name) => ({ location: `query.${name}` })) });
+const invalid = problem({ status: 422, code: "invalid" });
 
-test("each option implies the queue, and is not dropped for an earlier gateway", async (t) => {
+test("each option implies the queue", async (t) => {
   const date = new Date(0);
   for (const [options, header, want] of [
     [{ retries: 0 }, "retries", "0"], [{ retryOn: ["error", "lost"] }, "retry-on", "error,lost"],
@@ -19,18 +19,17 @@ test("each option implies the queue, and is not dropped for an earlier gateway",
     [{ afterAny: true }, "after-any", "true"], [{ atMostOnce: true }, "at-most-once", "true"],
     [{ atLeastOnce: true }, "at-least-once", "true"], [{ atLeastOnce: false }, "at-least-once", "false"],
   ]) {
-    const { client, requests } = await serving(t, [unknown("run", "background")]);
-    await assert.rejects(client.start("a/b", null, options), { code: "old-gateway" });
-    const [{ headers, url }] = requests;
+    const { client, requests } = await serving(t, [invalid]);
+    await assert.rejects(client.start("a/b", null, options), { code: "invalid" });
+    const [{ headers }] = requests;
     assert.deepEqual([headers[`x-tandem-${header}`], headers["x-tandem-queue"]], [want, "true"]);
-    assert.match(url, /background=true/);
   }
 });
 
 test("the words about repeats are sent as they are, and only a call says that it is one", async (t) => {
-  const { client, requests } = await serving(t, [unknown("background"), unknown("background"), answer(), answer()]);
-  await assert.rejects(client.call("a/b", null, { atLeastOnce: true, retries: undefined }), { code: "old-gateway" });
-  await assert.rejects(client.call("a/b", null, { retries: 1, lostAfter: "never" }), { code: "old-gateway" });
+  const { client, requests } = await serving(t, [invalid, invalid, answer(), answer()]);
+  await assert.rejects(client.call("a/b", null, { atLeastOnce: true, retries: undefined }), { code: "invalid" });
+  await assert.rejects(client.call("a/b", null, { retries: 1, lostAfter: "never" }), { code: "invalid" });
   await client.start("a/b", null, { atMostOnce: true });
   await client.start("a/b", null, { queue: true, atMostOnce: false });
   const sent = requests.map(({ url, headers }) => [
@@ -71,10 +70,9 @@ test("a run names the job that has started it", async (t) => {
 
 test("wait and cancel cover a tree", async (t) => {
   const tree = (over) => answer({ state: "ok", tree: { over } });
-  const { client, requests } = await serving(t, [tree(false), tree(true), answer({ descendants: 3 }), unknown("tree")]);
+  const { client, requests } = await serving(t, [tree(false), tree(true), answer({ descendants: 3 })]);
   assert.equal((await client.wait("abcdef", { tree: true })).tree.over, true);
   assert.deepEqual(await client.cancel("abcdef", { tree: true }), { canceled: 3, goOn: 0 });
-  await assert.rejects(client.cancel("abcdef", { tree: true }), { code: "old-gateway" });
   assert.ok(requests.every(({ url }) => url.includes("tree=true")));
 });
 
@@ -96,28 +94,20 @@ test("a queued call does not drop the values of a stream", async (t) => {
 
 test("schedules", async (t) => {
   const echo = async (response) => answer(await json(response.req))(response);
-  const { client, requests } = await serving(t, [echo, answer(), problem({ status: 404, code: "no-operation" })]);
+  const { client, requests } = await serving(t, [echo, answer()]);
   const sent = await client.addSchedule("n", "a/b", { cron: "@daily", arg: 1, retryDelay: 5 });
   assert.deepEqual(sent, { id: "abcdef", cron: "@daily", actor: "a", endpoint: "b", arg: 1, retry_delay: "5ms" });
   await client.pauseSchedule("a/b", { by: "ann" });
   assert.equal(requests[1].url, "/base/v1/schedules/a%2Fb/pause?by=ann");
-  await assert.rejects(client.schedules(), { code: "old-gateway" });
 });
 
-test("an earlier gateway lacks an option of schedules", async (t) => {
-  for (const [message, code] of [["unexpected property", "old-gateway"], ["too long", "invalid"]]) {
-    const { client } = await serving(t, [problem({ status: 422, code: "invalid", errors: [{ location: "body.unique", message }] })]);
-    await assert.rejects(client.addSchedule("n", "a/b", { cron: "@daily", unique: "u" }), { code });
-  }
-});
-
-test("schedules come in pages, or all at once from an earlier gateway", async (t) => {
+test("schedules come in pages", async (t) => {
   const [a, b] = [{ name: "a" }, { name: "b" }];
   const { client, requests } = await serving(t, [
-    answer({ schedules: [a], next: "ann/a" }), answer({ schedules: [b] }), problem({ status: 422, code: "invalid" }), answer({ schedules: [a, b] }),
+    answer({ schedules: [a], next: "ann/a" }), answer({ schedules: [b] }), answer({ schedules: [b] }),
   ]);
   assert.deepEqual(await client.schedules(), [a, b]);
   assert.match(requests[1].url, /after=ann%2Fa/);
   assert.deepEqual(await client.schedules({ name: "b" }), [b]);
-  assert.equal(requests[3].url, "/base/v1/schedules");
+  assert.match(requests[2].url, /name=b/);
 });

@@ -49,11 +49,10 @@ test("a lasting error or the option retry ends a wait", async (t) => {
   }
 });
 
-test("lostAfter is sent, and is not dropped for an earlier gateway", async (t) => {
-  const old = problem({ status: 422, errors: [{ location: "query.run" }, { location: "query.lost_after" }] });
-  const { client, requests } = await serving(t, [run("running"), old]);
+test("lostAfter is sent", async (t) => {
+  const { client, requests } = await serving(t, [run("running"), run("queued")]);
   await client.start("a/b", null, { lostAfter: 90_000 });
-  await assert.rejects(client.start("a/b", null, { lostAfter: "never", queue: true }), { code: "old-gateway" });
+  await client.start("a/b", null, { lostAfter: "never", queue: true });
   await assert.rejects(client.start("a/b", null, { lostAfter: "soon" }), RangeError);
   assert.deepEqual(requests.map(({ url }) => /lost_after=(\w+)/.exec(url)[1]), ["90000ms", "never"]);
 });

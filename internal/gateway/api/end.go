@@ -114,7 +114,7 @@ func problemFor(code job.Code, err error) *web.Problem {
 
 // detailOfFailure returns the text of a failure of source for people. It leaves the message of the work as it is.
 func detailOfFailure(text, source string) string {
-	// Released Python clients know a lost state by this text, if its names have no spaces.
+	// The Python client knows a lost state by this text, if its names have no spaces.
 	if strings.Contains(text, " is gone, and its next call starts a new worker: ") {
 		return actorname.ReplaceAll(text, func(name string) string { return strings.ReplaceAll(actorname.Shown(name), " ", "%20") })
 	}

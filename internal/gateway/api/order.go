@@ -10,16 +10,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// ParamOrdered is the name of the query parameter [OrderHeaders.Ordered].
-const ParamOrdered = "ordered"
-
 // OrderHeaders are the headers that say when a queued run may begin.
 type OrderHeaders struct {
 	Priority string `header:"X-Tandem-Priority" doc:"A whole number from -1000000 to 1000000; the default is 0. Of the queued runs of one owner, those with a higher priority begin first. It implies X-Tandem-Queue."`
 	Group    string `header:"X-Tandem-Group" doc:"Up to 255 bytes of UTF-8, percent-encoded. Of the runs of one owner with this text, one works at a time. It implies X-Tandem-Queue."`
 	Replace  string `header:"X-Tandem-Replace" doc:"true cancels the older runs of the group. This run begins when their processes are gone."`
 	AtOnce   string `header:"X-Tandem-At-Once" doc:"How many runs of the batch may work at once; 0 sets no limit. It implies X-Tandem-Queue."`
-	Ordered  bool   `query:"ordered" doc:"It changes nothing. Clients of earlier releases send it."`
 }
 
 // needsQueue reports whether a header is there that only a queued run can have.

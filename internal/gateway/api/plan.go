@@ -16,12 +16,10 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// The names of the query parameters [PlanHeaders.Background], [PlanHeaders.Extras], [Headers.Call] and [Headers.Tied].
+// The names of the query parameters [Headers.Call] and [Headers.Tied].
 const (
-	ParamBackground = "background"
-	ParamExtras     = "extras"
-	ParamCall       = "call"
-	ParamTied       = "tied"
+	ParamCall = "call"
+	ParamTied = "tied"
 )
 
 // PlanHeaders are the headers for retries, for a later begin and for unique runs. Each implies the queue. Those of
@@ -44,8 +42,6 @@ type PlanHeaders struct {
 	AfterTree  string `header:"X-Tandem-After-Tree" doc:"In place of X-Tandem-After: the whole id of a run, whose descendants count, too."`
 	AfterAny   string `header:"X-Tandem-After-Any" doc:"With true, the run begins after any end of the work for which it waits."`
 	ID         string `header:"X-Tandem-Run" doc:"The id that the run is to have: any UUID. While the history has that run, the same request starts nothing more and gets it. It implies X-Tandem-Queue."`
-	Background bool   `query:"background" doc:"It changes nothing. Clients of earlier releases send it."`
-	Extras     bool   `query:"extras" doc:"It changes nothing. Clients of earlier releases send it."`
 
 	UniqueWhile string `header:"X-Tandem-Unique-While" doc:"With waiting, X-Tandem-Unique does not give a run that works: one more is queued, and begins after that run. The default is open."`
 }

@@ -28,6 +28,8 @@ const (
 
 	// HeaderReads names the format that a client wants for the answers of runs. The default is plain.
 	HeaderReads = "X-Tandem-Reads"
+	// HeaderClient has the version of one of Tandem's own clients.
+	HeaderClient = "X-Tandem-Client"
 	// CodeNoPlain is the code of an answer that cannot be given as plain JSON.
 	CodeNoPlain = "no-plain-json"
 

@@ -2,7 +2,7 @@
 //
 // A node has one actor called [Name] for each pool with tools. Its only endpoint returns an announcement, which never
 // changes: other tools get another actor. So a gateway watches that name, and asks each actor once. Registrars need to
-// know nothing about this, and gateways of earlier releases never ask.
+// know nothing about this.
 package apptools
 
 import (
@@ -40,10 +40,6 @@ type announcement struct {
 	Pool  string          `json:"pool"`
 	Allow []string        `json:"allow,omitempty"` // that of the pool
 	Tools map[string]tool `json:"tools"`
-	// Queued has the tools with a priority or a group. Gateways of earlier releases would offer them without these.
-	Queued map[string]tool `json:"queued_tools,omitempty"`
-	// Leased has the tools with a lease, for the same reason.
-	Leased map[string]tool `json:"leased_tools,omitempty"`
 }
 
 // A tool is what an announcement may say of a [mcptool.Tool]. It names no actor, and no command line.
@@ -70,19 +66,13 @@ type tool struct {
 // Encode returns the announcement of the tools of a pool, which the owners in allow may use. It returns an error unless
 // gateways would offer all of them.
 func Encode(pool string, allow []string, tools mcptool.Set) (value.JSON, error) {
-	a := announcement{Pool: pool, Allow: allow, Tools: map[string]tool{}, Queued: map[string]tool{}, Leased: map[string]tool{}}
+	a := announcement{Pool: pool, Allow: allow, Tools: map[string]tool{}}
 	for name, t := range tools {
 		if !t.IsFunction() || t.ActorOf(name) != pool {
 			return nil, fmt.Errorf("tools.%s: it is not a function of the pool %s", name, pool)
 		}
 		hints := t.Annotations
-		list := a.Tools
-		if t.LostAfter != 0 {
-			list = a.Leased
-		} else if t.IsQueued() {
-			list = a.Queued
-		}
-		list[name] = tool{
+		a.Tools[name] = tool{
 			Description: t.Description, Title: t.Title, Endpoint: t.Endpoint, Input: t.Input, Output: t.Output,
 			Returns: t.Returns, Timeout: t.Timeout, Detach: t.Detach, Allow: t.Allow,
 			Priority: t.Priority, Group: string(t.Group), Replace: t.Replace, LostAfter: t.LostAfter,
@@ -119,11 +109,6 @@ func decode(text []byte) (*version, error) {
 	if err != nil {
 		return new(version), fmt.Errorf("not an announcement of tools: %w", err)
 	}
-	if a.Tools == nil {
-		a.Tools = map[string]tool{}
-	}
-	maps.Copy(a.Tools, a.Queued)
-	maps.Copy(a.Tools, a.Leased)
 	if len(a.Tools) > maxTools {
 		return new(version), fmt.Errorf("the pool %s has %d tools, more than %d", a.Pool, len(a.Tools), maxTools)
 	}

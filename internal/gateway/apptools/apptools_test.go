@@ -240,11 +240,11 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-func TestEncode_hidesQueuedToolsFromEarlierGateways(t *testing.T) {
+func TestEncode_keepsTheOptionsOfQueuedTools(t *testing.T) {
 	t.Parallel()
 	tool := mcptool.Tool{Description: "d", Actor: "app", Endpoint: "f", Detach: true, Priority: new(0), Group: "g", Replace: true}
 	text, err := Encode("app", nil, mcptool.Set{"f": tool})
-	if err != nil || !strings.Contains(string(text), `"tools":{}`) {
+	if err != nil {
 		t.Fatalf("Encode = %s, %v", text, err)
 	}
 	v, err := decode(text)

@@ -50,9 +50,8 @@ func TestList_isCompleteIfOnlyANodeIsSilent(t *testing.T) {
 		list       journal.RunList
 		isComplete bool
 	}{
-		"the field":          {journal.RunList{Doubt: "other words", Silent: identity.NodeID{Name: "a", UUID: identity.New()}}, true},
-		"a refusal at 0.6.0": {journal.RunList{Doubt: runapi.RefusedToMachine}, false},
-		"another doubt":      {journal.RunList{Doubt: "other words"}, false},
+		"the field":     {journal.RunList{Doubt: "other words", Silent: identity.NodeID{Name: "a", UUID: identity.New()}}, true},
+		"another doubt": {journal.RunList{Doubt: "other words"}, false},
 	} {
 		a := tryAt(t, runapi.Request{Op: runapi.List}, func(w http.ResponseWriter) {
 			if err := json.NewEncoder(w).Encode(api.RunsOf(c.list, nil)); err != nil {
@@ -60,7 +59,7 @@ func TestList_isCompleteIfOnlyANodeIsSilent(t *testing.T) {
 			}
 		})
 		isDenied := a.Failure != nil && a.Failure.Kind == runapi.Denied
-		if (a.Failure == nil) != c.isComplete || isDenied != (c.list.Doubt == runapi.RefusedToMachine) {
+		if (a.Failure == nil) != c.isComplete || isDenied {
 			t.Errorf("%s: got the failure %+v", name, a.Failure)
 		}
 	}

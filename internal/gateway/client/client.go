@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -323,6 +324,7 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	if c.claim != "" {
 		req.Header.Set(web.HeaderAs, c.claim)
 	}
+	req.Header.Set(api.HeaderClient, release.Version)
 	req.Header.Set(api.HeaderReads, tagged.FormatTags) // Commands show them to people. Programs replace this header.
 	more, _ := ctx.Value(headerKey{}).(http.Header)
 	maps.Copy(req.Header, more)

@@ -81,23 +81,16 @@ func (c *Client) Servers(ctx context.Context) (all Servers, err error) {
 	}
 	own, isBelowAPI := strings.CutSuffix(base, belowAPI)
 	if !isBelowAPI {
-		own = urlAt(resp.Request.URL.Hostname(), info.ownPort())
-		all.IsGuess = info.Advertised == "" || !info.Servers[0].HasOnePort
+		// Behind a front, the entry of the server has the port of that.
+		_, port, _ := net.SplitHostPort(info.Advertised)
+		own = "https://" + net.JoinHostPort(resp.Request.URL.Hostname(), port)
+		all.IsGuess = !info.Servers[0].HasOnePort
 	}
 	all.Registrars = []string{own}
 	for _, s := range info.Servers[1:] {
 		all.Registrars = append(all.Registrars, urlAt(s.Host, s.API))
 	}
 	return all, nil
-}
-
-// ownPort returns the API port of the server that has answered. Behind a front, its entry has the port of that.
-func (i *clusterInfo) ownPort() int {
-	_, text, _ := net.SplitHostPort(i.Advertised) // Servers of release 0.5 do not say.
-	if port, err := strconv.Atoi(text); err == nil {
-		return port
-	}
-	return i.Servers[0].API
 }
 
 func urlAt(host string, port int) string {

@@ -106,7 +106,7 @@ const (
 )
 
 // A gateway adds these tools if one of its own has [Tool.Detach]. A tool in the settings may take the place of RunList,
-// because earlier releases allowed that name.
+// because that is also a natural name for a tool of the user.
 const (
 	RunStatus = "run_status"
 	RunCancel = "run_cancel"

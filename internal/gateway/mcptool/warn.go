@@ -14,7 +14,7 @@ import (
 
 // Warnings returns the reasons why calls of tools would fail, each beginning with the name of its tool. all has passed
 // Check, and pools are those of the same settings file. The reasons are no errors, because another node may have a
-// different pool of the same name, and because earlier releases started with such settings.
+// different pool of the same name.
 func (all Set) Warnings(pools map[string]pool.Config) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		t := all[name]

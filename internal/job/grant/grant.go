@@ -27,8 +27,7 @@ const (
 	EnvGateway = "TANDEM_JOB_GATEWAY" // The URL of the gateway for jobs.
 	EnvToken   = "TANDEM_JOB_TOKEN"   // The token, if the process runs only one job.
 
-	// EnvNoLogin says that the process has a login only if its own code names one. $TANDEM_USE then counts as unset if
-	// it is "local", which the pool sets for clients of earlier releases.
+	// EnvNoLogin says that the process has a login only if its own code names one.
 	EnvNoLogin = "TANDEM_JOB_NO_LOGIN"
 	// EnvNoUse says that the flag --use may come from the job's caller.
 	EnvNoUse = "TANDEM_JOB_NO_USE"

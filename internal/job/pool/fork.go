@@ -205,7 +205,7 @@ func (f *forker) start(p *parentProc, w *proc) error {
 		c.Env = slices.DeleteFunc(c.Env, func(variable string) bool { return strings.HasPrefix(variable, worker.EnvSlot+"=") })
 	}
 	// Announce the node's protocol version and features, and tell the program to act as a parent.
-	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+nodeFeatures, envFork+"=1")
+	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), nodeFeatures, envFork+"=1")
 	c.Stdout, c.Stderr = w.echo(f.log, "stdout"), w.echo(f.log, "stderr")
 	// The program writes its protocol messages to answers, and they are read from out.
 	out, answers, err := os.Pipe()

@@ -87,7 +87,7 @@ func Dial(ctx context.Context, group *process.Group, c process.Command) (tree *p
 	if err != nil {
 		return nil, nil, nil, errors.Join(err, calls.Close(), in.Close())
 	}
-	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), worker.EnvFeatures+"="+nodeFeatures)
+	c.Env = append(c.Env, worker.Env+"="+strconv.Itoa(worker.Version), nodeFeatures)
 	c.Files = []*os.File{calls, answers}
 	// Below a launcher such as npm, a worker opens the pipes through /proc, and it may run as another user. Only those
 	// who may inspect the launcher reach that path. If this fails, such a worker says how to start it directly.
@@ -133,6 +133,14 @@ func (l link) firstFrame(ctx context.Context) (*worker.Frame, error) {
 	return f, nil
 }
 
+// isOutdatedHelper reports whether hello is from a worker.py or a worker.cjs that drops the options against repeats. Our
+// helpers differ from other workers by how their features begin, and by sending defaults even if there are none.
+func isOutdatedHelper(hello *worker.Frame) bool {
+	ours := []worker.Feature{worker.FeatureClean, worker.FeatureConcurrent, worker.FeatureFlow, worker.FeatureBinary}
+	isOurs := slices.Equal(hello.Features[:min(len(ours), len(hello.Features))], ours) && hello.Defaults != nil
+	return isOurs && !slices.Contains(hello.Features, worker.FeatureRepeats)
+}
+
 // CheckHello checks a worker's first frame.
 func CheckHello(f *worker.Frame) error {
 	switch {
@@ -142,6 +150,9 @@ func CheckHello(f *worker.Frame) error {
 		return fmt.Errorf("it speaks version %d of the worker protocol, this node speaks %d: use a worker library of the same release", f.Version, worker.Version)
 	case len(f.Endpoints) == 0:
 		return errors.New("it declares no endpoints")
+	case isOutdatedHelper(f):
+		return errors.New("its helper is of a release before 0.8.0, and would drop options such as retries=0: " +
+			"update the package tandem-actors, or replace worker.py or worker.cjs by the output of tandem worker helper")
 	}
 	for i, d := range f.Endpoints {
 		if err := identity.CheckName(d.Name); err != nil {
@@ -229,5 +240,5 @@ func (w *proc) startHint(stderr string) string {
 	return "it ended without saying hello; " + ordinary + "; a launcher must pass on descriptors 3 and 4"
 }
 
-// nodeFeatures is the value of [worker.EnvFeatures].
-const nodeFeatures = string(worker.FeatureBackground + "," + worker.FeatureRequeue)
+// nodeFeatures is a part of the protocol of workers, which may refuse to start without it.
+const nodeFeatures = "TANDEM_WORKER_FEATURES=background,requeue"

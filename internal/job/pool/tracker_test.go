@@ -4,6 +4,7 @@ package pool
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -52,6 +53,7 @@ func serveBackground() {
 
 const backgroundPython = `
 import (
+	"encoding/json"
 	time, worker
 )
 
@@ -277,14 +279,23 @@ func TestTracker_wantsNoRetryAfterACancelByID(t *testing.T) {
 	}
 }
 
-func TestPool_workerRefusesANodeThatWouldIgnoreItsDefaults(t *testing.T) {
+func TestCheckHello_refusesOnlyAHelperThatDropsOptions(t *testing.T) {
 	t.Parallel()
-	eachBackgroundWorker(t, func(t *testing.T, cfg Config) {
-		cfg.Command = append([]string{"env", "-u", worker.EnvFeatures}, cfg.Command...)
-		if _, err := Start(t.Context(), cfg, nil); err == nil || !strings.Contains(err.Error(), "upgrade the node") {
-			t.Errorf("Start = %v", err)
+	const ours = `"features":["clean","concurrent","flow","binary","ping","tags"`
+	for members, isRefused := range map[string]bool{
+		ours + `],"defaults":{}`:           true,
+		ours + `,"repeats"],"defaults":{}`: false,
+		ours + `]`:                         false,
+		`"features":["clean"],"defaults":{"a":{"retries":1}}`: false,
+	} {
+		var hello worker.Frame
+		if err := json.Unmarshal([]byte(`{"frame":"hello","version":1,"endpoints":[{"name":"a"}],`+members+`}`), &hello); err != nil {
+			t.Fatal(err)
 		}
-	})
+		if err := CheckHello(&hello); (err != nil) != isRefused {
+			t.Errorf("a hello with %s gets %v", members, err)
+		}
+	}
 }
 
 func TestTracker_connectsAProgramWithItsRun(t *testing.T) {

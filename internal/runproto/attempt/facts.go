@@ -3,7 +3,7 @@ package attempt
 import "time"
 
 // Facts is what the node of an actor has seen of the end of an attempt. The manager of the run decides what follows
-// from it. A node of an earlier release reports fewer facts, so false always means "not known to be so".
+// from it. False always means "not known to be so".
 type Facts struct {
 	// Stop is the cancel that had reached the handler when it returned, or nil. Pools answer with that cancel instead.
 	Stop error

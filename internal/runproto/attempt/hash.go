@@ -35,8 +35,6 @@ func TypeHash(t reflect.Type) uint64 {
 		return sum
 	}
 	h := fnv.New64a()
-	// Release 0.6.0 refuses more for the same type, so its refusal must not keep a run from this one.
-	fmt.Fprintln(h, "ignores zero fields")
 	if writeType(h, t, make(map[reflect.Type]bool)) {
 		sum = h.Sum64()
 	}

@@ -87,7 +87,7 @@ func (d *Declaration) Send(ctx context.Context, bus transport.Bus, realm string)
 		return Receipt{}, err
 	}
 	if answer.Receipt == nil {
-		return Receipt{}, errors.New(cmp.Or(answer.Why, "the servers are of an earlier release: upgrade them"))
+		return Receipt{}, errors.New(cmp.Or(answer.Why, "the servers have not confirmed the schedules"))
 	}
 	return *answer.Receipt, nil
 }

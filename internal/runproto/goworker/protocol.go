@@ -12,8 +12,8 @@
 // A manager on the actor's own node needs no such conversation. A [Counter] counts the free places for it, and each [Slot]
 // is plain state, without a goroutine or a timer.
 //
-// Nodes of release 0.5.0 refuse both, and get only the call. A node sends its schedules to the dispatcher itself, as a
-// [Declaration], because no manager may ever have heard of the actor.
+// A node sends its schedules to the dispatcher itself, as a [Declaration],
+// because no manager may ever have heard of the actor.
 package goworker
 
 import (
@@ -64,8 +64,7 @@ type Endpoint struct {
 	Prefetch     *bool  `cbor:",omitempty"`
 }
 
-// An Ask asks for a slot in the lane of an endpoint. Older nodes refuse an unknown field, so a new one must be omitted
-// while it is zero.
+// An Ask asks for a slot in the lane of an endpoint.
 type Ask struct {
 	Actor    identity.UUID
 	Endpoint string
@@ -97,7 +96,7 @@ type Attempt struct {
 	IsFromAfar, IsLast bool
 	// Timeout counts from the begin of the handler. If it is zero, the call brings a deadline.
 	Timeout time.Duration
-	// Due is since when the run has waited. It is not sent, because older nodes would refuse it.
+	// Due is since when the run has waited. It is not sent.
 	Due time.Time `cbor:"-" json:"-"`
 }
 
@@ -120,7 +119,7 @@ type Report struct {
 
 	IsMismatch bool
 
-	// Nodes of release 0.6.0 do not send what follows. An overdue handler has Stop and IsClosing before its end.
+	// An overdue handler has Stop and IsClosing before its end.
 	Stop      *[]byte `cbor:",omitempty"` // As [fault.Marshal] encodes it. The pointer keeps reports comparable.
 	IsClosing bool    `cbor:",omitempty"`
 	IsDone    bool    `cbor:",omitempty"`

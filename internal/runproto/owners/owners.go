@@ -26,7 +26,7 @@ const (
 // An Access says whether machines may work for an owner. Its value is the answer of a registrar.
 type Access string
 
-// The kinds of access. Registrars of release 0.6.0 do not tell the last two apart.
+// The kinds of access.
 const (
 	Open        Access = yes
 	Closed      Access = "no"
@@ -63,7 +63,7 @@ func IsClaimed(ctx context.Context, bus hedge.Bus, realm string, node identity.U
 	return string(answer) == yes, err
 }
 
-// askSubject returns where node asks the registrars. The brokers of release 0.5.0 allow that, unlike a new topic below api.
+// askSubject returns where node asks the registrars.
 func askSubject(realm, node string) string { return prefix(realm) + "reg.in.owner." + node }
 
 // Serve makes a registrar answer [Ask], until bus closes.
@@ -74,7 +74,7 @@ func Serve(bus hedge.Bus, realm string, accessOf func(owner string) Access) erro
 	return err
 }
 
-// Ask has node ask the registrars whether machines may work for owner. Those of release 0.5.0 do not answer.
+// Ask has node ask the registrars whether machines may work for owner.
 func Ask(ctx context.Context, bus hedge.Bus, realm string, node identity.UUID, owner string) (Access, error) {
 	ctx, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()

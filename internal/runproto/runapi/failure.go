@@ -74,8 +74,7 @@ func Outage(mayHaveActed bool, format string, args ...any) Answer {
 	return a
 }
 
-// RefusedToMachine begins each answer with which a server refuses the question of a machine. Servers of release 0.6.0 refuse
-// a list of runs with nothing but this in its doubt, so it is part of their protocol.
+// RefusedToMachine begins each answer with which a server refuses the question of a machine.
 const RefusedToMachine = "the key of a machine does not allow this"
 
 // DenyOwner returns the answer for a node that may not list the runs or use the schedules of owner.

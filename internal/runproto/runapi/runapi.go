@@ -41,7 +41,7 @@ const (
 	Tree     Op = "tree"
 	Cancel   Op = "cancel"
 	// QueueAll queues the first of NewRuns, in their order, and may be none. It does not say why it has ended early; a Queue
-	// for the next run does. Release 0.6.0 refuses it.
+	// for the next run does.
 	QueueAll Op = "queue-all"
 	// ReadAfter answers with some lines of [attempt.AfterPath] as its Result.
 	ReadAfter Op = "read-after"

@@ -22,7 +22,7 @@ type Plain struct {
 	RequeueOnDrain                 bool
 	AtLeastOnce, AtMostOnce        bool `cbor:",omitempty"`
 
-	// Nodes of release 0.6.0 know these only in the request for a run or a schedule.
+	// Only a run or a schedule has these.
 
 	Delay, ExpiresIn                    time.Duration   `cbor:",omitempty"`
 	At                                  time.Time       `cbor:",omitzero"`

@@ -99,7 +99,7 @@ class App(_AppState):
         self._defaults = {name: value for name, value in defaults.items() if value is not None}
         self._calls = [self, *_listed(calls)]
         given: dict[str, Any] = {"owner": owner, "workers": workers, "concurrency": concurrency, "slots": slots}
-        given["fork"] = fork or None  # Nodes of earlier releases do not know the setting.
+        given["fork"] = fork or None
         given["prefetch"] = prefetch
         given["lost_after"] = time_text(pool.pop("lost_after", None))
         pool.update((key, value) for key, value in given.items() if value is not None)

@@ -61,7 +61,7 @@ def _paths(given: Paths) -> list[Path]:
 def _exclusion(pattern: LocalPath) -> str:
     path, slash = Path(pattern), "/" if os.fspath(pattern).endswith(("/", os.sep)) else ""
     text = path.as_posix().lstrip("/") if len(path.parts) > 1 else f"**/{path}"
-    return re.sub(r"(?<![\\[])\[!(?=.+])", "[^", text) + slash  # Released programs may negate as in fnmatch.
+    return re.sub(r"(?<![\\[])\[!(?=.+])", "[^", text) + slash  # A pattern may negate as in fnmatch.
 
 
 def _is_excluded(name: PurePosixPath, path: Path, exclude: Sequence[str]) -> bool:

@@ -161,24 +161,6 @@ def _flag(is_set: bool) -> str:
 ID_HEADER = "X-Tandem-Run"
 NO_RUNS = ","  # An empty list for after.
 
-# The headers that gateways of release 0.5 know. They would ignore any other.
-OLD_HEADERS = {
-    f"X-Tandem-{name}"
-    for name in [
-        "Retries",
-        "Retry-On",
-        "Retry-Delay",
-        "Delay",
-        "At",
-        "Expires",
-        "Unique",
-        "Run",
-        "After",
-        "After-Tree",
-        "After-Any",
-    ]
-}
-
 _HEADERS: dict[str, tuple[str, Callable[[Any], object]]] = {
     "at_most_once": ("X-Tandem-At-Most-Once", lambda is_set: None if is_set is False else _flag(is_set)),
     "at_least_once": ("X-Tandem-At-Least-Once", _flag),

@@ -35,9 +35,9 @@ if TYPE_CHECKING:
 # Setting: `timeout`.
 LONGEST_WAIT = 3600.0  # For how many seconds a call without a timeout waits for room.
 PAUSE = 0.1  # Seconds between two attempts, on average.
-# Limit (python): Wait of a function for its own busy app, on a node of an earlier release: {seconds}. The call is
+# Limit (python): Wait of a function for its own busy app, in a pool without `calls`: {seconds}. The call is
 # refused with the code `cycle`. Setting: `timeout`.
-OLD_NODE_WAIT = 30.0
+CYCLE_WAIT = 30.0
 _NO_OPTIONS = Options()
 _NO_ROOM = ("busy", "starting")
 
@@ -213,7 +213,7 @@ class Caller:
                 self._last_answer = time.monotonic()
                 return answer
             except Unavailable as error:
-                if may_hang and time.monotonic() > max(began, self._last_answer) + OLD_NODE_WAIT:
+                if may_hang and time.monotonic() > max(began, self._last_answer) + CYCLE_WAIT:
                     raise self._cycle() from None
                 await self._pause(error, patience)
 
@@ -225,7 +225,7 @@ class Caller:
     def _cycle(self) -> Error:
         app = self.endpoint.app.name
         message = f"{app} -> {app}/{self.endpoint.name}: no worker has become free, so all may wait for each other"
-        hint = "this node is of an earlier release, and starts no further worker; update it, or give the call a timeout"
+        hint = "only a pool with the setting calls starts further workers; add that, or give the call a timeout"
         return BadRequest(message, code="cycle", begun=False, hint=hint)
 
     async def _pause(self, error: Error, deadline: float) -> None:

@@ -318,13 +318,13 @@ def _is_equal(sent: Any, arrived: Any) -> bool:
 def _as_text(value: Any) -> Any:
     """Returns a date, a decimal or the like as pydantic's text, and any other value as it is.
 
-    Released packages send that text for an object of a subclass, such as a Timestamp of pandas. It loses nothing.
+    A stored run may have that text for an object of a subclass, such as a Timestamp of pandas. It loses nothing.
     """
     return to_jsonable_python(value) if type(value) in WRITERS else value
 
 
 def _texts(value: Any) -> list[Any]:
-    """Is like _as_text, and adds the text that released packages send for a whole Fraction."""
+    """Is like _as_text, and adds the text that a stored run may have for a whole Fraction."""
     is_whole = type(value) in (float, complex) and not value.imag and value.real.is_integer()
     return [_as_text(value), str(int(value.real))] if is_whole else [_as_text(value)]
 

@@ -188,7 +188,7 @@ class Run:
     retried_as: str = field(default="", compare=False)
     """Of a run that did not succeed: the id of the run that repeats it, if the servers can tell."""
     format: str = field(default="", compare=False)
-    """How its caller has written the arguments: plain, go, go-durations, or tandem-values. Empty up to release 0.6."""
+    """How its caller has written the arguments: plain, go, go-durations, or tandem-values. It may be empty."""
 
     @property
     def is_over(self) -> bool:

@@ -1,7 +1,7 @@
 """Tells a gateway which arguments are equal, where it cannot see that itself.
 
 A gateway ignores the order of a $set. But a set of records, or one behind a serializer, travels as a list. That list
-keeps the order of its process, because the ids and keys that earlier releases have stored match only the same bytes.
+keeps the order of its process, because the ids and keys that are stored match only the same bytes.
 For that reason, no argument is sorted. So one that is too large for a gateway to compare needs a digest, too.
 """
 

@@ -113,7 +113,7 @@ class BadRequest(Error):
 
 
 class Rejected(RemoteError, BadRequest):
-    """A Go actor has rejected its argument. Programs of earlier releases catch that as a RemoteError."""
+    """A Go actor has rejected its argument. Like its other errors, that is a RemoteError."""
 
 
 Rejected.__module__ = __name__  # The package does not export it, and pickle must find it.
@@ -173,7 +173,7 @@ class OutputLost(Error):
     """A part of a run's output, or its result, was no longer kept when the client asked for it."""
 
 
-# Gateways of earlier releases do not say whether work has begun. These codes mean that it has not.
+# Only the answer to a POST says whether work has begun. These codes mean that nothing was done.
 _REFUSALS = ("busy", "starting", "draining", "not-ready")
 
 _BY_CODE: dict[str, type[Error]] = {
@@ -205,13 +205,7 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     elif code in ("busy", "body") and not begun:  # With "body", the upload has stalled or broken off.
         kind, more = Unavailable, {"type": get("error_type", "")}
     elif code == "no-operation":
-        kind, more = NotFound, {"hint": "the URL is not that of a gateway, or the gateway is of an earlier release"}
-    elif lack := next(filter(None, map(_lack_of_old_gateway, get("errors") or ())), None):
-        message = f"the gateway is of an earlier release, which {lack}"
-        kind, code, begun, more = BadRequest, "old-gateway", False, {"hint": "upgrade the gateway"}
-    elif any(e.get("location") == "query.run" for e in get("errors") or ()):
-        message = "the gateway is of an earlier release, which chooses the id of each run itself"
-        kind, code, begun, more = BadRequest, "run-id", False, {"hint": "upgrade the gateway, or pass a key"}
+        kind, more = NotFound, {"hint": "the URL is not that of a gateway"}
     elif code in _BY_CODE:
         kind = _BY_CODE[code]
     elif status in (429, 502, 503, 504):
@@ -226,20 +220,6 @@ def from_problem(problem: dict[str, Any], id: str = "", instance: str = "") -> E
     if code:  # A problem without one is not the gateway's own.
         known["_tandem_interrupted"] = bool(get("interrupted"))
     return kind(message, code=code, http_status=status, id=id, instance=instance, begun=begun, **known)
-
-
-def _lack_of_old_gateway(error: dict[str, Any]) -> str | None:
-    """Says what a gateway lacks, if it has refused an option of a later release."""
-    location, message = error.get("location"), error.get("message")
-    is_field = location in ("body.unique", "body.expires", "body.deploy_wait", "body.requeue_on_drain")
-    if (is_field and message == "unexpected property") or location in ("query.extras", "query.chain"):
-        return "does not know an option of this request"
-    is_for_background = location in ("query.background", "query.call", "query.tree", "query.attempt")
-    if is_for_background and message == "unknown query parameter":
-        return "knows no retries, delays, unique runs, trees and after"
-    if location == "query.ordered":
-        return "knows no priorities, groups and limits of batches"
-    return "does not know lost_after" if location == "query.lost_after" else None
 
 
 def _invalid(error: dict[str, Any]) -> str:

@@ -15,7 +15,7 @@ from ._io import IO, Work
 STOP_TIMEOUT = 0.5
 
 # These problems say that the work has ended or reads no more. Its own stream says why. context-not-found is not among
-# them: a gateway of an earlier release also says that of work at another gateway, which would then wait for ever.
+# them: the work may be at a gateway that this one cannot reach, and would then wait for ever.
 _NO_READER = ("no-stream", "canceled")
 
 

@@ -74,7 +74,7 @@ def _from_pandas(frame: Any, written: dict[str, Any], mark: Callable[[Any], Any]
 
 
 def _is_changed_by_arrow(dtype: Any) -> bool:
-    """Reports whether a column needs its form in _libraries. Released packages read only those in Arrow."""
+    """Reports whether a column needs its form in _libraries."""
     if (kind := type(dtype).__name__) == "CategoricalDtype":  # A cache would keep its categories in memory.
         is_text = dtype.categories.inferred_type == "string" and dtype.categories.dtype.name in ("object", "str")
         return not is_text and not _keeps.__wrapped__(dtype)

@@ -296,7 +296,7 @@ class FunctionRun(Generic[R]):
 def _awaited_without_calls(id: str) -> list[Any]:
     """Returns the result of a run in a list, if the calling job has waited for that run and can reach no gateway."""
     job = _handler_job()
-    if not getattr(getattr(job, "after", None), "_url", "") or job.token:
+    if not (job and job.after and job.after._url) or job.token:
         return []
     return list(job.after._values(id))
 

@@ -54,11 +54,10 @@ class Invocation:
     def __init__(self, endpoint: Definition, job: Any, message: Any) -> None:
         self._endpoint, self._signature = endpoint, endpoint.signature
         self._message = message
-        self._may_move = getattr(job, "_may_move", False)  # A job in the form of release 0.5 never moves.
-        given = getattr(job, "_format", "")
-        self._format = given or (PLAIN if job._is_plain else format_of_arguments(message))
+        self._may_move = job._may_move
+        self._format = job._format or (PLAIN if job._is_plain else format_of_arguments(message))
         self._is_exact = self._format == TAGS
-        self._is_shared = bool(given) and job._is_run  # Nodes that name no format pass answers on as they are.
+        self._is_shared = job._is_run
         if endpoint.named_by and type(message) is dict:
             job.function = str(message.get(endpoint.named_by, endpoint.name))
 

@@ -324,7 +324,7 @@ class AsyncJob(Generic[V]):
             raise self._interruption
         try:
             if exchange.response.type not in (_wire.FRAMES, _wire.LINES):
-                return await self._read_plain_answer(exchange)
+                raise await exchange.stranger()
             while (frame := self._frames.next()) is None:
                 if self._frames.has_room() and (count := await exchange.read_into(self._frames.room())):
                     self._frames.note_filled(count)
@@ -339,14 +339,6 @@ class AsyncJob(Generic[V]):
         except ConnectionLost as error:
             raise self._lost(error) from None
         return frame
-
-    async def _read_plain_answer(self, exchange: Exchange) -> Frame:
-        """Returns a result without frames as the frame end. Earlier gateways answer an argument of bytes so."""
-        if exchange.response.type not in (_wire.JSON, _wire.BYTES) or not exchange.response.id:
-            raise await exchange.stranger()
-        body = await exchange.body()
-        self._owns_work = False
-        return {"type": "end", "result": _wire.from_json(body) if exchange.response.type == _wire.JSON else body}
 
     async def _handle(self, frame: Frame) -> tuple[Any] | None:
         """Takes note of a frame, and returns its value if it has one for the reader."""

@@ -48,10 +48,10 @@ def _token() -> str:
     job = _handler_job()
     if job and job._over:
         raise Denied("the job of this thread or task has ended", code="token", hint=_TOO_LATE, begun=False)
-    if token := getattr(job, "token", None) if job else os.environ.get("TANDEM_JOB_TOKEN"):
+    if token := job.token if job else os.environ.get("TANDEM_JOB_TOKEN"):
         return str(token)
     if job:
-        message, hint = "this job has no token", "update the copy of worker.py, or import tandem.worker"
+        message, hint = "this job has no token", "give its pool the setting calls"
     else:
         message = "this code runs for no job, and only a job can use the gateway for jobs"
         hint = "call from a handler, or from a thread or task that it has started; or pass a URL and a token"

@@ -17,7 +17,7 @@ _LINE = re.compile(rb"[!-~]+( [!-~]+)+\n")
 
 
 class Learned:
-    """The file of one login. own has the stamp and the URLs of the login's list, because release 0.6 saves no stamp."""
+    """The file of one login. own has the stamp and the URLs of the login's list, because a login may have no stamp."""
 
     def __init__(self, logins: Path, gateway: str, ca: str, own: list[str]) -> None:
         self._logins, self._own = logins, _digest(*own)

@@ -44,16 +44,16 @@ class Cluster:
             if not isinstance(app, App):
                 raise TypeError(f"tandem.local takes apps, not {app!r}")
         self._apps, self._pools, self._owner = apps, pools, owner
-        self._default_owner = ""  # Commands of earlier releases have none.
+        self._default_owner = ""  # It is known once the cluster has started.
 
     def client(self, *, owner: str | None = None, **arguments: Any) -> Client:
         """Returns a client of this cluster. With owner, it acts like one whose token has that name."""
         return Client(self.url, self._token(owner or self._owner), **arguments)
 
     def _token(self, owner: str | None) -> str:
-        """Returns the token by which a local cluster knows an owner, or "" if its command knows no owners."""
+        """Returns the token by which a local cluster knows an owner, or "" before it has started."""
         if owner and not self._default_owner:
-            raise ValueError("owner= needs a cluster that has started, with a command tandem as new as this package")
+            raise ValueError("owner= needs a cluster that has started")
         return f"{owner or self._default_owner}~local" if self._default_owner else ""
 
     def start(self) -> Cluster:
@@ -75,7 +75,7 @@ class Cluster:
             addresses = command.start(settings)
             self.url, self.dashboard, self.address = (addresses[key] for key in ("gateway", "dashboard", "cluster"))
             named = _only_owner(settings["pools"])
-            self._default_owner = named or addresses.get("owner", "")
+            self._default_owner = named or addresses["owner"]
             stop.callback(_override("TANDEM_GATEWAY", self.url))
             if self._owner or named or "TANDEM_TOKEN" in _replaced:  # Another local cluster may have set its owner.
                 stop.callback(_override("TANDEM_TOKEN", self._token(self._owner)))

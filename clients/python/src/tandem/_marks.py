@@ -1,7 +1,7 @@
 """Adds to pydantic's dump of a value what that leaves out.
 
-A note on a record says which fields are unset, and which member of a union it is. Older packages pass over notes.
-If that is not enough, each object names its class. Older packages refuse such a value, as they always have.
+A note on a record says which fields are unset, and which member of a union it is.
+If that is not enough, each object names its class.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class Marker:
         return dumped  # It has a serializer.
 
     def _of_library(self, name: str, value: Any) -> Any:
-        """Names the class of value, unless an equal value of a built-in type will do. Released packages read that."""
+        """Names the class of value, unless an equal value of a built-in type will do."""
         if self.is_inside or self.classes.wanted.isdisjoint(type(value).__mro__):
             may_be_time = name in _libraries.TIMES and self.classes.has_times and not self.is_inside
             if is_scalar(value) or (may_be_time and not _libraries.has_nanoseconds(value)):
@@ -126,7 +126,7 @@ def _write_path(name: str, text: str, parts: list[Any]) -> Any:
 
 
 def _with_noted_paths(marked: dict[Any, Any]) -> Any:
-    """Turns the paths in a dict and its lists into text, and notes where they are. So older packages read that text."""
+    """Turns the paths in a dict and its lists into text, and notes where they are."""
     paths: dict[str, list[Any]] = {}
 
     def as_text(item: Any, key: str, *indexes: int) -> Any:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote
 
-from ._background import NO_RUNS, OLD_HEADERS, headers_of
+from ._background import NO_RUNS, headers_of
 from ._errors import Error
 from ._wire import Request
 
@@ -40,16 +40,10 @@ class Order(NamedTuple):
             "X-Tandem-Replace": "true" if self.replace else "",
             "X-Tandem-At-Once": _number(self.at_once),
         }
-        if given := {name: value for name, value in headers.items() if value}:
-            request.headers.update(given)
-            # A gateway of an earlier release would ignore the headers, but refuses the parameter.
-            request.add_query("ordered=true")
+        request.headers.update((name, value) for name, value in headers.items() if value)
         if given := headers_of(self.background):
-            is_list = _place_list(given, request)
+            _place_list(given, request)
             request.headers.update(given)
-            request.add_query("background=true")  # Likewise.
-            if is_list or given.keys() - OLD_HEADERS:
-                request.add_query("extras=true")
 
     def error_for(self, run: Run) -> Error | None:
         """Returns the error for a run that lacks its priority or its group. The caller must then cancel it."""
@@ -57,19 +51,18 @@ class Order(NamedTuple):
             return None
         if not self.is_given or (run.priority, run.group) == (self.priority or 0, self.group or ""):
             return None
-        hint = "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem"
-        return Error("the gateway has ignored the priority or the group", code="old-gateway", hint=hint, id=run.id)
+        hint = "let proxies pass on all headers that begin with X-Tandem"
+        return Error("the gateway has ignored the priority or the group", code="headers-lost", hint=hint, id=run.id)
 
 
-def _place_list(headers: dict[str, str], request: Request) -> bool:
-    """Reports whether after is a list. One that is empty or too long for its header moves to the start of the body."""
+def _place_list(headers: dict[str, str], request: Request) -> None:
+    """Moves a list for after to the start of the body, if it is empty or too long for its header."""
     text = headers.get("X-Tandem-After", "")
     ids = [] if text == NO_RUNS else text.split(",")
     if not 0 < len(ids) <= _MAX_HEADER_IDS:
         del headers["X-Tandem-After"]
         headers["X-Tandem-After-Count"] = str(len(ids))
         request.body = "".join(f"{id}\n" for id in ids).encode() + bytes(request.body)
-    return len(ids) != 1
 
 
 def _number(n: int | None) -> str:

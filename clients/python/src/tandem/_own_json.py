@@ -3,8 +3,8 @@
 A gateway makes plain JSON by removing the tags; see Plain in Go's package tagged. It does not know the classes, which
 may have JSON of their own, such as a computed field, or may have none. The answer then also says what differs.
 
-That goes into the note of its first record, which all readers of tags ignore. So the answer stays the JSON that earlier
-releases have stored. Only an answer without any object gets one more part, to which no tag refers.
+That goes into the note of its first record, which all readers of tags ignore. So the answer keeps its
+shape. Only an answer without any object gets one more part, to which no tag refers.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ def _forms(codec: Codec, value: Any, data: Any, parts: Sequence[Any]) -> list[by
         return [to_json({"plain": plain}), _TOO_LARGE]
     if (patch := _patch(*without, plain)) is None:
         return []
-    # Earlier releases have given readers all but the computed fields, and their programs must not fail now.
+    # If the patch is too large, readers may do without computed fields, but must get no other value.
     return [to_json({"patch": patch}), *([] if _only_adds(without[1], plain) else [_TOO_LARGE])]
 
 

@@ -53,8 +53,7 @@ def find_parent(program: Parent | None) -> Parent:
         return NO_PARENT
     # After a cancel, the job cleans up. The deadline may be what has canceled it.
     deadline = job._began + job.deadline_ms / 1000 if job.deadline_ms and not job.canceled else math.inf
-    tracestate = getattr(job, "tracestate", None)  # The program may have a helper of an earlier release.
-    return Parent(job.job_id, job.node, job.traceparent, job.baggage, deadline, job, tracestate)
+    return Parent(job.job_id, job.node, job.traceparent, job.baggage, deadline, job, job.tracestate)
 
 
 def _handler_job() -> Any:

@@ -8,15 +8,12 @@ from typing import Any
 from . import _errors, _json, _scope, _wire
 from ._attach import RunReader
 from ._data import parse_run
-from ._errors import BadRequest, ConnectionLost, Unavailable
+from ._errors import ConnectionLost, Unavailable
 from ._files import Source
 from ._gateway import Gateway
 from ._options import Options
-from ._parent import NO_PARENT, Parent
+from ._parent import Parent
 from ._wire import Frame, Request
-
-# The previous release has no queued calls. Its nearest match is a run that ends soon after its reader has left.
-_FOR_OLD_GATEWAY = {"X-Tandem-Queue": "true", "X-Tandem-Unattended": "1m"}
 
 
 class QueuedCall(RunReader):
@@ -39,31 +36,8 @@ class QueuedCall(RunReader):
             request.headers["X-Request-Timeout"] = _wire.duration(self._timeout)
         _wire.add_lost_after(request, self._options.lost_after)
         self._options.order.add_to(request)
-        return request, []
-
-    async def _start(self, request: Request) -> None:
-        """Starts a queued call or, if the gateway is too old for that, a queued run."""
-        path = request.path
         request.add_query("call=true")
-        try:
-            await super()._start(request)
-            return
-        except BadRequest as error:
-            if error.code != "old-gateway":
-                raise
-        await self._disconnect()
-        self._parent = NO_PARENT  # So this job cancels the run, even if its parent is canceled.
-        await super()._start(Request("POST", path, request.headers | _FOR_OLD_GATEWAY, request.body))
-
-    async def _connect(self, request: Request) -> None:
-        await super()._connect(request)
-        if self._exchange and self._exchange.response.status == 202:  # The previous release only describes the run.
-            self.id = (await self._exchange.json())["id"]
-            await self._disconnect()
-            try:
-                await super()._connect(Request("GET", _wire.path("runs", self.id, "events")))
-            except Unavailable as error:
-                raise self._unreadable(error) from None
+        return request, []
 
     async def _handle(self, frame: Frame) -> tuple[Any] | None:
         if frame["type"] == "started" and (error := self._options.order.error_for(parse_run(frame["run"]))):

@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 from ._address import Address, Verify, find_proxy
 from ._http import ProtocolError, Response, header_lines
 from ._io import IO, Stream
-from ._wire import PLAIN, READS
 
 if TYPE_CHECKING:
     from ._saved import Saved
     from ._tls import Context
 
+VERSION = "0.8.0"  # Gateways refuse a package that is too old for them.
 CONNECT_TIMEOUT = 10.0  # For each address, and for each handshake.
 STALE_AGE = 4.5  # A gateway closes a new connection that gets no request for 5 seconds.
 CLOSE_WAIT = 1.0  # How long such a connection must stay open before it is used, so that no request meets that close.
@@ -41,7 +41,7 @@ class Route:
         # With X-Tandem-Part, the bare address of a server leads to its gateway.
         prefix = address.path
         common = {"Host": address.authority, "User-Agent": "tandem-python", "X-Tandem-Part": "gateway"}
-        common[READS] = PLAIN  # A gateway must not take us for the earlier package, which read tags without saying so.
+        common["X-Tandem-Client"] = VERSION
         if proxy and proxy.scheme.startswith("http") and not self._tls:  # The proxy reads each request.
             prefix, common = address.url, {**proxy.credentials("Proxy-Authorization"), **common}
         # Most requests of a program have the same headers. The path of a start has the id of its run.

@@ -99,10 +99,9 @@ def choose(url: str | None, use: str | Saved | None, has_token: bool = False) ->
                 f"{_NO_GATEWAY}: pass its URL, or set TANDEM_GATEWAY; "
                 f"no local or saved cluster is used, because ${name} is set and may mean another one"
             )
-    use, has_no_login = variable("TANDEM_USE"), bool(os.environ.get("TANDEM_JOB_NO_LOGIN"))
-    if use:
+    if use := variable("TANDEM_USE"):
         return _named(use, "$TANDEM_USE")
-    if has_no_login:
+    if os.environ.get("TANDEM_JOB_NO_LOGIN"):
         return _without_login(has_token)
     if found := _local() or _current():
         return found

@@ -11,7 +11,6 @@ from typing import Any, cast
 from . import _json, _offline, _parent, _repeats, _wire
 from ._background import list_text, time_text
 from ._data import Schedule, parse_schedule
-from ._errors import BadRequest
 from ._gateway import Gateway
 from ._wire import LostAfter, Request, Seconds, Target
 
@@ -84,16 +83,10 @@ class _Schedules:
         async def get(**query: object) -> Any:
             return await self._impatient().ask_briefly(Request("GET", _wire.path("schedules", by=by, **query)))
 
-        try:
-            pages = [await get(name=name, limit=_PAGE)]
-            while after := pages[-1].get("next"):
-                pages.append(await get(name=name, limit=_PAGE, after=after))
-        except BadRequest as error:
-            if error.code != "invalid":
-                raise
-            pages = [await get()]  # A gateway of an earlier release has no pages.
-        found = (parse_schedule(each) for page in pages for each in page.get("schedules") or ())
-        return [schedule for schedule in found if name in (None, schedule.name)]
+        pages = [await get(name=name, limit=_PAGE)]
+        while after := pages[-1].get("next"):
+            pages.append(await get(name=name, limit=_PAGE, after=after))
+        return [parse_schedule(each) for page in pages for each in page.get("schedules") or ()]
 
     async def pause_schedule(self, name: str, *, by: str | None = None) -> Schedule:
         """Keeps a schedule from queueing runs. Those that it has queued go on."""

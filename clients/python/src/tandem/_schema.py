@@ -413,7 +413,7 @@ def takes_base64(schema: dict[str, Any], definitions: dict[str, Any]) -> bool:
 def _is_rounded(number: int) -> bool:
     """Reports whether no float equals number.
 
-    Below 10^21, JavaScript and earlier releases of Go print a float as its shortest digits followed by zeros.
+    Below 10^21, JavaScript and Go's package json print a float as its shortest digits followed by zeros.
     """
     if abs(number) <= 1 << 53:
         return False

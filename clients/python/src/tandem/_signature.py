@@ -136,7 +136,7 @@ class Signature:
     def read_arguments(self, message: Any, format: str = "") -> tuple[Sequence[Any], dict[str, Any], bool]:
         """Returns the positional arguments, those by keyword, and whether the caller reads tags.
 
-        format is that of the job. It is empty if an earlier release has sent or stored message.
+        format is that of the job. A stored run may have none.
         """
         return self.read_values(*self.check_names(message, format or _earlier.format_of_arguments(message)))
 

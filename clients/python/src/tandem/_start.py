@@ -82,7 +82,7 @@ class StartRetry(Retry):
         If it gives up while the run may exist, it raises ConnectionLost with the run's id.
         """
         if self.id and error.code == "run-id" and not self._is_chosen and not self.is_in_doubt:
-            self.id, self._request.path = "", self._path  # An earlier gateway, a wrong clock, or the token of a job.
+            self.id, self._request.path = "", self._path  # A wrong clock, or the token of a job.
             return 0
         is_full = isinstance(error, Unavailable) and error.type == "queue_full"
         if is_full and "X-Tandem-Batch" not in self._request.headers:  # A batch may be larger than the queue.

@@ -173,9 +173,9 @@ def named(name: str, content: Any, encode: Callable[[Any, list[Any]], Any] = wri
 
 
 def write_noted(fields: dict[str, Any], note: dict[str, Any], is_hidden: bool, parts: list[Any]) -> Any:
-    """Writes the fields of a record with a note, which is one more member. Older packages drop it as an unknown field.
+    """Writes the fields of a record with a note, which is one more member. A validator drops it as an unknown field.
 
-    With is_hidden, they would not drop it. The note then comes first in a $dict, under a key that occurs again.
+    With is_hidden, it would not drop the note. The note then comes first in a $dict, under a key that occurs again.
     """
     data = _write_dict(fields, parts)
     has_pairs = len(data) == 1 and "$dict" in data

@@ -56,7 +56,7 @@ class _Form(NamedTuple):
 _EXPLICIT = _Form("python", is_explicit=True)
 _LAST_RESORT = _EXPLICIT._replace(is_last_resort=True)
 _LAX_FORM = _LAST_RESORT._replace(is_lax=True)
-# The order keeps each value in the form in which released packages send it. _needs_json relies on that.
+# The order must stay, because stored ids and keys match only the same form. _needs_json relies on that.
 _FORMS = (
     *(_Form("python"), _Form("json"), _EXPLICIT, _EXPLICIT._replace(mode="json"), _Form("python", only_set=True)),
     *(_LAST_RESORT, _LAST_RESORT._replace(mode="json")),
@@ -227,7 +227,7 @@ class Codec:
         return dumped
 
     def _library_names(self, form: _Form) -> Collection[str]:
-        """Returns the classes of libraries that a form names. Released packages know only the names of frames."""
+        """Returns the classes of libraries that a form names."""
         if not form.is_explicit:
             return ()
         may_convert = self._classes.has_serializer or self._classes.sees_all_keys or self._classes.wanted

@@ -31,8 +31,7 @@ MAGIC_TEXT = base64.b64encode(MAGIC).decode()  # As a run keeps it. Nine bytes h
 # The formats of a job, which hold for its argument and its answers. See Go's package tagged.
 PLAIN, FROM_GO, GO_DURATIONS, GO_MIXED, TAGS = "plain", "go", "go-durations", "go-mixed", "tandem-values"
 READS = "X-Tandem-Reads"  # This header names the format that a client wants for the answers of runs.
-_TAGGED = f"; format={TAGS}"  # Earlier gateways ignore a parameter, but would take another type for JSON.
-_LIKE_PACKED = MAGIC, f'"{MAGIC_TEXT}'.encode()
+_TAGGED = f"; format={TAGS}"
 
 Frame = dict[str, Any]
 Target = Union[str, tuple[str, str]]
@@ -127,7 +126,7 @@ def endpoint_request(target: Target, arg: Any) -> Request:
     """Returns the request that runs an endpoint. Bytes travel as they are, and everything else as JSON."""
     url = _endpoint_path(target if isinstance(target, str) else split(target))
     if isinstance(arg, (bytes, bytearray, memoryview)):
-        return _plain_request(url, BYTES, bytes(arg))
+        return Request("POST", url, {"Content-Type": BYTES}, bytes(arg))
     if isinstance(arg, Pieces):
         return Request("POST", url, {"Content-Type": BYTES + _TAGGED}, arg)
     return run_request(target, arg)
@@ -136,15 +135,7 @@ def endpoint_request(target: Target, arg: Any) -> Request:
 def run_request(target: Target, arg: Any) -> Request:
     """Is like endpoint_request for a run, whose argument is always JSON."""
     url = _endpoint_path(target if isinstance(target, str) else split(target))
-    if isinstance(arg, (_Tagged, Pieces)):
-        return Request("POST", url, {"Content-Type": json_type(arg)}, to_json(arg))
-    return _plain_request(url, JSON, to_json(arg))
-
-
-def _plain_request(url: str, kind: str, body: bytes) -> Request:
-    if body.startswith(_LIKE_PACKED):  # A gateway must not take us for the earlier package, which named no format.
-        kind += "; format=plain"
-    return Request("POST", url, {"Content-Type": kind}, body)
+    return Request("POST", url, {"Content-Type": json_type(arg)}, to_json(arg))
 
 
 def program_request(pool: Target, args: Iterable[Argument], env: Mapping[str, str] | None, **members: Any) -> Request:
