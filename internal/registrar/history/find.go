@@ -251,16 +251,8 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 		r.Unconfirmed, r.Reason = true, fmt.Sprintf("its node %v does not answer, and it may have ended", r.Node)
 	case isAlive || e.Verdict != store.Lost:
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
-	// From here on, the node is gone and release 0.3 marked the run as lost (store.Lost). A run from a backup may have
-	// begun since, whatever its state says.
-	case e.Restored:
-		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off%s", r.Node, store.AfterBackup)
-	// The run had been given to the node, and was still waiting there.
-	case r.State == journal.RunQueued:
-		r.State, r.Reason = journal.RunLost, fmt.Sprintf("never begun: its node %v has died or was cut off", r.Node)
-		r.NeverBegun = true
 	default:
-		r.State, r.Reason = journal.RunLost, fmt.Sprintf("its node %v has died or was cut off", r.Node)
+		return e.AsLost()
 	}
 	return r
 }

@@ -37,7 +37,7 @@ func migrate(ctx context.Context, db executor, timeout time.Duration) error {
 
 // A migration is one try to bring the tables up to date. It can take long, so it reports what it finds on its way.
 type migration struct {
-	onOutdated func() // The tables are those of an earlier release.
+	onOutdated func() // The tables exist, and lack a migration.
 	onBlocked  func(*blockedError)
 }
 
@@ -105,8 +105,8 @@ func (m migration) apply(ctx context.Context, tx executor, names []string, patie
 	if err := indexIfSmall(ctx, tx); err != nil {
 		return fmt.Errorf("create the indexes: %w", err)
 	}
-	// migration counts the applied migrations. version is the last one that a registrar must know, and stays low so
-	// that earlier releases can still use the tables.
+	// migration counts the applied migrations. version is the last one that a registrar must know, and stays low
+	// while migrations only add what it can ignore.
 	_, err = tx.Exec(ctx, `UPDATE tandem_meta SET version = greatest(version, 1), migration = $1`, len(names))
 	return err
 }

@@ -38,7 +38,6 @@ var columns = [...]struct{ name, typ string }{
 	{"follows", "bigint"},
 	{"pinned", "boolean"},
 	{"keyed", "boolean"},
-	{"offered", "boolean"}, // Only release 0.4 sets it.
 	{"restored", "boolean"},
 	{"kind", "text"},
 	{"state", "text"},
@@ -118,12 +117,11 @@ func (r row) addTo(t *table) {
 	head, body := encode(r.Entry)
 	// follows is the version that the stored row must still have, or NULL for any. IsPinned exempts the row from
 	// removal, and HasKey keeps it for as long as idempotency keys last. Restored warns that the run may have begun or
-	// ended since this record, as after a restore from a backup. The constant false is the column offered, which only
-	// release 0.4 sets.
+	// ended since this record, as after a restore from a backup.
 	t.bytes(new(r.ID())[:])
 	t.number(int64(r.Version()), true)
 	t.number(r.follows.Int64, r.follows.Valid)
-	for _, is := range [...]bool{r.IsPinned(), r.HasKey(), false, r.Restored} {
+	for _, is := range [...]bool{r.IsPinned(), r.HasKey(), r.Restored} {
 		t.boolean(is)
 	}
 	t.validText(kind)

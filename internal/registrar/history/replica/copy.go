@@ -47,7 +47,7 @@ func (s *Store) ask(ctx context.Context, to hello, q question) (*answer, error) 
 }
 
 // answer serves a request of another registrar, which may ask to commit entries to the Raft log, for a page of entry
-// versions, for the last consensus round of release 0.4, or for copies of entries.
+// versions, for the last consensus round in a file of format 1, or for copies of entries.
 func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 	switch {
 	case q.Commit != nil:
@@ -55,9 +55,7 @@ func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 		return s.answerCommit(ctx, q)
 	case q.After != nil:
 		a.Versions, err = s.versions(ctx, *q.After)
-	// Release 0.4 had no Raft log. The registrar that founds the Raft group recovers that release's last changes to the
-	// queue from these answers.
-	case q.WantsPast:
+	case q.WantsPast: // See format1.go.
 		a.Past = s.lastRound()
 	default:
 		a.Entries, a.Damaged, a.Read = s.file.Copies(q.Get, copyBytes)

@@ -7,7 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-// Files of format 1 have no Raft log. Release 0.4 agreed on the queue in rounds, and kept the decisions of its last
+// Files of format 1 have no Raft log. Their registrars agreed on the queue in rounds, and kept the decisions of the last
 // round only in a register. The registrar that founds the first group recovers them from the registers of all files.
 
 // A lastRound is what one file of format 1 knows about those rounds.
@@ -23,7 +23,7 @@ func (s *Store) lastRound() lastRound {
 	return lastRound{Register: r, IsWhole: r.Voters > 0}
 }
 
-// recoverDecisions returns the last queue changes that registrars of release 0.4 agreed on. rounds has the last
+// recoverDecisions returns the last queue changes that were agreed on in rounds. rounds has the last
 // consensus round in each available file, and size is the number of registrars, for a round that does not state it. If
 // isSure is false, a missing file may have a later round. The runs that have not started then wait for an operator to
 // release them, so that none runs twice.

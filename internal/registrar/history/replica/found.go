@@ -12,8 +12,8 @@ import (
 
 // foundGroup creates a new Raft group with this file as its only member, after merging the files of all usable
 // registrars. The group serves only while its leader hears a majority of the registrars, so of two groups founded at
-// once, at most one serves. The very first group also recovers the last queue changes that registrars of release 0.4
-// agreed on, from the last round of voting in each file. If commits may be lost, queued runs are held until an operator
+// once, at most one serves. The very first group also recovers the last queue changes in files of format 1, from
+// the last round of voting in each. If commits may be lost, queued runs are held until an operator
 // releases them, so that none runs twice.
 func (s *Store) foundGroup(v *view) error {
 	// Leave the old group, if there is one.
@@ -36,7 +36,7 @@ func (s *Store) foundGroup(v *view) error {
 		rounds = append(rounds, round)
 	}
 	decisions, isSure := recoverDecisions(rounds, v.size())
-	// An earlier group has made the rounds of release 0.4 obsolete. What matters then is whether this file is sure to
+	// An earlier group has made the rounds of format 1 obsolete. What matters then is whether this file is sure to
 	// have all commits of that group.
 	if generation > 0 {
 		decisions, isSure = nil, v.hasAllCommits()
@@ -56,7 +56,7 @@ func (s *Store) foundGroup(v *view) error {
 
 // gather merges another registrar's file into this one, before a group is founded. If only one file has a queued run,
 // and the other no longer reaches back that far, the run may have ended and expired there, so it is held until an
-// operator releases it. If the other file is from release 0.4, gather returns the last round of voting on the queue
+// operator releases it. If the other file has format 1, gather returns the last round of voting on the queue
 // that it recorded.
 func (s *Store) gather(self, other hello) (lastRound, error) {
 	mayHaveRemoved := func(h hello, id identity.UUID) bool {

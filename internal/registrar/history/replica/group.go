@@ -182,7 +182,7 @@ func (s *Store) nodeState() nodeState {
 }
 
 // hello describes this registrar's file and Raft state for the others. A file that was never in a Raft group
-// (Generation is zero) adds the last consensus round that it accepted under release 0.4, so that the most up-to-date
+// (Generation is zero) adds the last consensus round that it accepted in format 1, so that the most up-to-date
 // registrar founds the group. The entries of that round (Decisions) are fetched separately.
 func (s *Store) hello() hello {
 	status, state := s.file.Status(), s.nodeState()

@@ -86,7 +86,7 @@ func prefer(a, b bool) int {
 }
 
 // byKnowledge orders the registrars of one group so that the best-informed comes last: a leader, then one with a usable
-// file, then the most applied entries, then the latest round of the consensus that release 0.4 used, then a file that
+// file, then the most applied entries, then the latest round of the consensus of format 1, then a file that
 // has lost none of those rounds. The oldest registrar wins a tie, so that all make the same choice.
 func byKnowledge(a, b hello) int {
 	return cmp.Or(
@@ -201,7 +201,7 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	if len(v.all()) < v.founders() {
 		return 0, false
 	}
-	// last is how many registrars kept the history before. Witnesses are files of release 0.4 with an intact consensus
+	// last is how many registrars kept the history before. Witnesses are files of format 1 with an intact consensus
 	// state; a majority of them knows all its decisions. Without either, the cluster is new.
 	last := v.lastSize()
 	witnesses := v.count(func(h hello) bool { return h.Past.IsWhole })

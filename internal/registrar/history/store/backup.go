@@ -36,7 +36,7 @@ type Backup struct {
 	Entries   int       `cbor:"4,keyasint,omitempty"`
 	Doubt     string    `cbor:"5,keyasint,omitempty"` // Why the store itself may have lacked something, or "".
 	Lost      uint64    `cbor:"6,keyasint,omitempty"` // As in [Status], after all entries were read.
-	// Keys has the files of the cluster's keys by their names, if they were asked for. Releases up to 0.5 ignore it.
+	// Keys has the files of the cluster's keys by their names, if they were asked for.
 	Keys map[string][]byte `cbor:"7,keyasint,omitempty"`
 
 	// Only [ReadDir] sets these.

@@ -82,17 +82,6 @@ func (f *file) keepReserve() error {
 	return f.update(func(t *txn) error { return t.Bucket(bucketReserve).Put(bucketReserve, make([]byte, wants)) })
 }
 
-// roomToCount makes room to index how many bytes each owner uses, in a file from an earlier release. The index could
-// take the last free pages of a full disk, and even removing entries needs free pages. So a large file with few of them
-// first gets its reserve, a filler value that can be deleted when the disk is full.
-func (f *file) roomToCount() error {
-	// Nothing is needed if the index is complete, the file is small, or it has enough free pages.
-	if s := f.space(); !f.snapshot().IsUncounted || s.used <= minCeiling || s.size-s.used >= 4*minReserve {
-		return nil
-	}
-	return f.keepReserve()
-}
-
 // spendReserve deletes the reserve, a filler value whose pages let bbolt work on a full disk. Without a reserve,
 // errUnchanged skips the commit, and the result is nil.
 func (f *file) spendReserve() error {

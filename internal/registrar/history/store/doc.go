@@ -9,7 +9,7 @@
 // batches. find.go and keys.go read, write.go and put.go write, and expire.go removes. clock.go has the time by which entries age.
 // pages.go and scrub.go find damage, and salvage.go rescues the rest of a damaged file. disk.go handles a full disk.
 // queue.go reads for the queue and for backups, log.go keeps the Raft log, copy.go compares stores, and format1.go
-// reads what 0.4 has left.
+// reads files of format 1. upgrade.go brings decoded entries into today's form.
 //
 // # Rules
 //
@@ -39,7 +39,7 @@
 //	    and no large jump of the wall clock does.
 //	S18 A short time in which the store was closed counts toward Config.Age, but
 //	    never toward KeyAge.
-//	S20 A file that an earlier release has written opens whole, whatever the
+//	S20 A file of format 1 opens whole, even without a state, whatever the
 //	    registrar's clock says. Its entries are as old as the clocks of their nodes
 //	    said.
 //	S21 A run that has begun or ended has no request, and a released note no data.

@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
-	"hash/crc32"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -68,7 +66,7 @@ const (
 	FromEvent  Source = iota // It has the owner, the actor and the outcome.
 	FromList                 // The node has listed it, without anything private.
 	FromReport               // The node has reported its record.
-	Declared                 // A registrar of release 0.4 has declared it lost. That is final, so nothing replaces such an entry.
+	Declared                 // It is lost for good, so nothing replaces such an entry. Only stored entries have this; see format1.go.
 )
 
 // A Verdict is what a registrar has thought of a run that was not over.
@@ -76,7 +74,7 @@ type Verdict uint8
 
 // The verdicts.
 const (
-	Lost  Verdict = 2 // Release 0.3 has found its node gone, and has left its state as it was.
+	Lost  Verdict = 2 // Its node was gone, and its state is as it was. Only stored entries have this; see format1.go.
 	Given Verdict = 3 // See [Entry.Lose].
 )
 
@@ -140,10 +138,8 @@ func (e *Entry) Version() uint32 {
 		return version
 	}
 	r := &e.Record.Run
-	// Declared means that a registrar of release 0.4 gave the run up as lost. That is final, so the top bit beats all
-	// other versions. If two registrars did so at once, the checksum picks one of their entries.
 	if e.Source == Declared {
-		return 1<<31 | crc32.ChecksumIEEE(fmt.Append(nil, r.Ended.Round(time.Millisecond).UnixMilli(), r.Reason))
+		return declaredVersion(r)
 	}
 	stage := uint32(2)
 	if r.State == journal.RunQueued {
@@ -152,8 +148,7 @@ func (e *Entry) Version() uint32 {
 		stage = 3
 	}
 	detail := uint32(e.Source)
-	// The report of a run from the registrars' queue must beat an earlier release's copy, which lacks the queue's
-	// fields.
+	// The report of a run from the registrars' queue must beat a copy that lacks the queue's fields.
 	if r.Stored && e.Source == FromReport {
 		detail++
 	}
@@ -165,9 +160,8 @@ func (e *Entry) Version() uint32 {
 	if queue.IsOverdue(r) { // That follows the report of its begin.
 		detail |= 8
 	}
-	// Moves rises whenever the run is offered to a node, taken, or taken back. It outranks the stage, because a node of
-	// an earlier release reports a run as lost after handing it over without an answer. The cap keeps Moves out of the
-	// top bit.
+	// Moves rises whenever the run is offered to a node, taken, or taken back. It outranks the stage, because a run
+	// that is taken back or retried is queued again. The cap keeps Moves out of the top bit.
 	return uint32(min(max(r.Moves, 0), 1<<23-1))<<8 | stage<<4 | detail
 }
 
@@ -189,21 +183,12 @@ func (e *Entry) IsFirstEnd(old *Entry) bool {
 // isPending reports whether e is a cancel that its node has not got yet.
 func (e *Entry) isPending() bool { return e.Cancel != nil && !e.Released }
 
-// State returns the state under which the run of e is indexed. That is its own state, except that release 0.3 marked a
-// lost run only by the verdict Lost, and left its state open.
-func (e *Entry) State() string {
-	if r := &e.Record.Run; r.IsOver() || e.Verdict != Lost {
-		return r.State
-	}
-	return journal.RunLost
-}
-
 // Outcome returns how the run of e has ended.
 func (e *Entry) Outcome() *queue.Outcome {
 	return &queue.Outcome{State: e.State(), Canceller: e.Record.Run.Canceller, Reason: e.Record.Run.Reason, Run: e.ID()}
 }
 
-// touched returns the Unix milliseconds, by the clock of a node, from which release 0.3 has counted the age of e. That
+// touched returns the Unix milliseconds, by the clock of a node, from which the age of e counts if it has no stamp. That
 // is the creation of e, or the end of its run if that is later.
 func (e *Entry) touched() int64 {
 	born := identity.Born(e.SortKey()).UnixMilli()
@@ -319,8 +304,7 @@ func complete(e, earlier *Entry) *Entry {
 	if e.Source == FromEvent {
 		r.Run.LostAfter, r.Run.KilledAfter = from.Run.LostAfter, from.Run.KilledAfter
 	}
-	// Events and lists of release 0.4 lack what the queue decided about attempts, times and relatives. Inherit copies
-	// that.
+	// A partial record may lack what the queue decided about attempts, times and relatives. Inherit copies that.
 	if r.Run.Attempt == 0 && r.Run.Ancestors == "" {
 		r.Run.Inherit(&from.Run)
 	}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/tandem-actors/tandem/identity"
 )
 
 // KeyAge is how long a key lasts after its claim, and after the end of its run.
@@ -50,7 +48,7 @@ func (b *budget) isSpent() bool { return b.entries <= 0 || b.bytes <= 0 }
 func (b *budget) spend(bytes int64) { b.entries, b.bytes = b.entries-1, b.bytes-int(bytes) }
 
 // occupant returns the entry that s, a row of the eviction index, stands for. If the row is stale, because the entry is
-// damaged or an earlier release changed it, occupant repairs the index and returns nil.
+// damaged or has changed without it, occupant repairs the index and returns nil.
 func (t *txn) occupant(s slot) (*item, error) {
 	e := t.load(s.id, headOnly)
 	if t.isOccupied(s, e) {
@@ -223,50 +221,6 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	}
 	t.setUsage(u)
 	return u, err
-}
-
-// relieve makes room in a file of an earlier release whose disk is too full to build the index that normal expiry
-// needs. It removes the oldest entries if they have expired. With mayEvict, it also removes unexpired ones, or only
-// their bodies (arguments, result and output) if these are large. b limits the work of the transaction.
-func (t *txn) relieve(mayEvict bool, b *budget) (err error) {
-	var ids []identity.UUID
-	c := t.Bucket(bucketEntries).Cursor()
-	for k, v := c.First(); k != nil && len(ids) < b.entries; k, v = c.Next() {
-		e := decode(k, v)
-		// The entry is damaged.
-		if e == nil {
-			continue
-		}
-		// The stamp is the time from which an entry's age counts. Entries from before t.state.Expired have expired.
-		stamp := t.state.stampOf(e)
-		// Earlier releases write no stamp. So a previous call removed this body, and the rest stays until it expires.
-		wasStripped := e.Stamp != 0 && !e.HasBody
-		// The classes from keyed on are protected: holders of idempotency keys, and open runs.
-		if t.state.classOf(&e.Entry, stamp) < keyed && (!wasStripped || stamp < t.state.Expired) {
-			ids = append(ids, e.ID())
-		}
-	}
-	for i := 0; i < len(ids) && err == nil && !b.isSpent(); i++ {
-		e, size := t.load(ids[i], headOnly), int64(len(t.Bucket(bucketBodies).Get(ids[i][:])))
-		switch {
-		case e.stamp < t.state.Expired:
-			err = t.remove(ids[i], e)
-		// The ids are in order of creation, so stop at the first entry that has not expired.
-		case !mayEvict:
-			return nil
-		// A body larger than a page frees room by itself, so the entry can stay.
-		case size > t.pages.size:
-			err = t.deleteBody(ids[i])
-		default:
-			// Record that the owner's history no longer reaches back to this entry.
-			u := t.usage(e.owner())
-			t.noteEviction(&u, e.stamp)
-			t.setUsage(u)
-			err = t.remove(ids[i], e)
-		}
-		b.spend(size)
-	}
-	return err
 }
 
 // noteEviction records that the size limit has removed a plain entry of u.

@@ -224,7 +224,7 @@ func (f *file) loadMeta(t *txn) error {
 }
 
 // create sets up an empty file. replacesDamaged says that the entries of a damaged file must still be salvaged into it.
-// The file has format 1, which earlier releases can read, until it joins a Raft group.
+// The file has format 1 until it joins a Raft group.
 func (f *file) create(replacesDamaged bool) error {
 	now := f.cfg.Wall().UnixMilli()
 	f.id = identity.New()
@@ -269,7 +269,7 @@ var errUnchanged = errors.New("unchanged")
 func (f *file) update(write func(*txn) error) error {
 	var next state
 	err := f.run(f.db.Update, func(t *txn) error {
-		// Validate the free list, which the commit reads, and add the buckets that an older file lacks.
+		// Validate the free list, which the commit reads, and add the buckets that the file lacks.
 		if err := t.prepare(); err != nil {
 			return err
 		}
@@ -279,7 +279,7 @@ func (f *file) update(write func(*txn) error) error {
 		if err := t.saveUsage(); err != nil {
 			return err
 		}
-		// By this id, the next start sees whether an earlier release wrote to the file without updating the state.
+		// By this id, the next start sees whether the state is that of the last transaction.
 		t.state.Tx = t.ID()
 		next = t.state
 		return t.Bucket(bucketMeta).Put(metaState, sealWithCRC(next))

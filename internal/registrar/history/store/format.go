@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-// Format is the version of the file. It changes when an earlier release could no longer read and write the file. New
+// Format is the version of the file. It changes when a reader of the last version could no longer use the file. New
 // fields of entries need no new version, because readers skip what they do not know.
 //
 // A file has format 1 until it first enters a group.
@@ -33,7 +33,7 @@ var (
 
 	buckets = [][]byte{bucketMeta, bucketEntries, bucketBodies, bucketChanges, bucketLists, bucketIDs, bucketCursors}
 
-	// A file of an earlier release gets these with its first write. Such a release ignores them.
+	// A file that lacks these gets them with its first write.
 	bucketSlots   = []byte("slots")   // From a slot to its size.
 	bucketUsage   = []byte("usage")   // From an owner to its usage.
 	bucketReserve = []byte("reserve") // Zeros, which make room when the disk is full.
@@ -50,7 +50,7 @@ var (
 	metaState  = []byte("state") // Its sealed state.
 	metaLog    = []byte("log")   // Its sealed LogState.
 
-	// Earlier releases have these in place of the state.
+	// These count only in a file without a readable state.
 	metaSince = []byte("since") // Unix milliseconds at which this file began, or one that it has copied.
 	metaFloor = []byte("floor") // Unix milliseconds before which entries have expired.
 )
@@ -61,7 +61,7 @@ type header struct {
 	version uint32
 }
 
-// headerSize includes eight bytes that only release 0.3 reads. They tell it to keep the entry.
+// headerSize includes eight bytes that have no meaning.
 const headerSize = 20
 
 func (h header) bytes() []byte {
@@ -157,7 +157,7 @@ func (t *txn) header(id identity.UUID) header {
 // A stored is an entry as the bucket entries has it, without its body.
 type stored struct {
 	Entry
-	Stamp   moment `cbor:"9,keyasint,omitempty"` // When it last changed. Earlier releases write none.
+	Stamp   moment `cbor:"9,keyasint,omitempty"` // When it last changed. An entry of format 1 may have none.
 	HasBody bool   `cbor:"10,keyasint,omitempty"`
 }
 
@@ -170,7 +170,7 @@ func decode(key, value []byte) *stored {
 	}
 	// An event's id is derived from its time, whose milliseconds are the first six bytes.
 	if e.Event != nil && len(key) == len(maxID) && [6]byte(key) != [6]byte(new(e.ID())[:]) {
-		// Earlier releases made the key before the encoding rounded the time up into the next millisecond. Undo that.
+		// In format 1, the key may be from before the encoding rounded the time up into the next millisecond. Undo that.
 		e.Event.Time = e.Event.Time.Add(-time.Microsecond)
 	}
 	if id := e.ID(); key != nil && !bytes.Equal(key, id[:]) {
@@ -181,8 +181,8 @@ func decode(key, value []byte) *stored {
 }
 
 // addBody decodes sealed into the arguments, result and output of the run e. sealed is nil if the file has no body for
-// e. It reports false if the body is damaged, or absent although e should have one. Earlier releases store bodies
-// without setting HasBody.
+// e. It reports false if the body is damaged, or absent although e should have one. An entry without a
+// stamp may have a body without HasBody.
 func (e *stored) addBody(sealed []byte) bool {
 	var b body
 	if (sealed != nil || e.HasBody) && !unsealWithCRC(sealed, &b) {

@@ -19,7 +19,7 @@ type keyword string
 // everything is the keyword of all entries. Its rows are their own keys.
 const everything keyword = ""
 
-// The first bytes of keywords. Earlier releases have also written "m".
+// The first bytes of keywords. Stored files also have "m".
 const (
 	byState  = "s" // The hash of the state of a run.
 	byOwner  = "o" // The hash of its owner.

@@ -26,7 +26,7 @@ func LinksID(root identity.UUID, owner string, page int) (id identity.UUID) {
 	sum := sha256.Sum256(fmt.Appendf(nil, "links %v %d %s", root, page, owner))
 	// The first six bytes, normally a time, stay zero, because the id must depend on the arguments alone.
 	copy(id[6:], sum[:])
-	// The leading zeros keep runs from having this id; see queue.ParseID. Earlier releases rely on this bit instead.
+	// The leading zeros keep runs from having this id; see queue.ParseID. Stored ids have this bit.
 	id[6] |= 0x80
 	return id
 }

@@ -68,7 +68,7 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 	if !now.Before(c.scrubAt) && failure == nil {
 		isBusy, failure = c.stepScrub(f)
 	}
-	// The counts must be rebuilt after release 0.4 has used the file. Runs with ids below Tallied are counted, so maxID
+	// The counts must be rebuilt if the file lacks them. Runs with ids below Tallied are counted, so maxID
 	// means done. The signal brings the writer back for the next step.
 	if !isBusy && failure == nil && f.snapshot().Tallied != maxID {
 		failure = f.update((*txn).tallyMore)
@@ -89,7 +89,7 @@ func (s *Store) stepMaintenance(ctx context.Context, f *file, c *maintenance, fa
 			if err := t.expire(s.cfg.Age, b); err != nil || !t.state.IsUncounted || !isFailing {
 				return err
 			}
-			// Writes fail, and an earlier release's file still lacks the index that expiry needs, so remove entries
+			// Writes fail, and the file still lacks the index that expiry needs, so remove entries
 			// without it. Unexpired ones may go only if the disk stays full (fullDiskLimit is set) and the file exceeds
 			// minCeiling. A smaller file is not what fills the disk.
 			return t.relieve(f.fullDiskLimit.Load() > 0 && f.used(t) > capacity(minCeiling), b)
@@ -181,7 +181,7 @@ func (s *Store) evict(f *file) (hasEvicted bool, err error) {
 	if !isOfCalls {
 		size = Excess(s.limit(f), f.space().used-2*calls, bytesBelowClass(st.Bytes, keyed)-calls, st.Bytes[routine]-calls)
 	}
-	// IsUncounted says that the owners' usage still lacks entries that an earlier release wrote.
+	// IsUncounted says that the owners' usage still lacks some entries.
 	if size <= 0 || st.IsUncounted {
 		return false, nil
 	}

@@ -171,7 +171,7 @@ func readCopy(ctx context.Context, r io.Reader, parent string, yield func(*Entry
 }
 
 // export calls yield for each entry, and returns a description of the file. It includes entries that are only in the
-// Raft log, or in the register, where release 0.4 kept the last changes to the queue that the registrars voted on
+// Raft log, or in the register, where format 1 keeps the last changes to the queue that the registrars voted on
 // (decisions). A queued run whose latest change is uncertain is marked to wait for an operator's release (Held), so
 // that it cannot run twice.
 func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, error) {
@@ -179,7 +179,7 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 	if l.unreadable > 0 {
 		return Backup{}, &brokenError{"its log is unreadable"}
 	}
-	// The size of the cluster comes from Raft, or else from what earlier releases recorded.
+	// The size of the cluster comes from Raft, or else from what format 1 has recorded.
 	b := Backup{File: l.File, Voters: cmp.Or(len(l.Voters()), register.Voters, s.countPeers()+1), Oldest: s.Status().Oldest}
 	// If its registrar was not a voting member, the file may lack any change to the queue. A zero id tells the caller
 	// so.
@@ -204,17 +204,4 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 		return yield(e)
 	})
 	return b, err
-}
-
-// countPeers returns from how many other registrars the file copied entries before it used Raft. Each key of the bucket
-// cursors is the id of another file, followed by the name of its registrar.
-func (s *Store) countPeers() int {
-	names := make(map[string]bool)
-	s.file.Load().view(func(t *txn) {
-		c := t.Bucket(bucketCursors).Cursor()
-		for k, _ := c.First(); len(k) >= len(identity.UUID{}); k, _ = c.Next() {
-			names[string(k[len(identity.UUID{}):])] = true
-		}
-	})
-	return len(names)
 }

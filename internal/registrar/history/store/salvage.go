@@ -269,8 +269,7 @@ func (s *Store) salvageLog(ctx context.Context, w *damagedFile) {
 func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) {
 	old, isKnown := w.state()
 	// Ages are measured by the file's own clock, which is part of its state. Estimate that clock from the newest
-	// entries if the state is damaged, or if it is not from the last transaction because an earlier release wrote to
-	// the file.
+	// entries if the state is damaged, or if it is not from the last transaction.
 	if !isKnown || old.Tx != w.tx {
 		var n latest
 		w.each(ctx, bucketEntries, func(_, v []byte) { n.add(decode(nil, v)) })
@@ -288,7 +287,7 @@ func (s *Store) salvageEntries(ctx context.Context, w *damagedFile) (old state) 
 		if e.Record != nil {
 			id := e.ID()
 			// The body of a run, with its arguments and output, is stored apart. addBody fails if it is damaged, or is
-			// missing although the entry says that it has one. An entry without a Stamp is from an earlier release, and
+			// missing although the entry says that it has one. An entry without a Stamp is of format 1, and
 			// does not say that. So its body counts as lost whenever the lookup meets a damaged page (!ok).
 			if sealed, ok := w.get(bucketBodies, id[:]); !ok && e.Stamp == 0 || !e.addBody(sealed) {
 				e.Entry = *e.withDamagedBody()

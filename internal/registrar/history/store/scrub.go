@@ -16,7 +16,7 @@ const (
 )
 
 // A scrub goes through a file in small steps, after each start and once a day. It finds damage that no reader has met,
-// adds rows that the indexes lack, and counts the entries of earlier releases. The zero value is at the start.
+// adds rows that the indexes lack, and counts the entries that the usage lacks. The zero value is at the start.
 type scrub struct {
 	stage int    // In stages.
 	next  []byte // The key at which it goes on.
@@ -63,7 +63,7 @@ func (w *scrub) step(f *file) (isOver bool, err error) {
 		return false, err
 	}
 	isOver = w.stage == len(stages)-1 && next == nil
-	// IsUncounted says that the totals of used space lack entries written by an earlier release. A whole pass adds
+	// IsUncounted says that the totals of used space lack some entries. A whole pass adds
 	// them, and clears it.
 	if len(keys) > 0 || isOver && f.snapshot().IsUncounted {
 		err = f.update(func(t *txn) (err error) {

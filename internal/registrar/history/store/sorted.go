@@ -37,7 +37,7 @@ func (e *Entry) IsSelected(q *journal.RunQuery, r *journal.Run) bool {
 
 // sortedKeywords returns the keywords that put the run e into lists at its sort key.
 //
-// Release 0.5.0 takes old ids and knows only the plain rows, so a run with a low id keeps those, too. The plain rows of a
+// A run with a low id also has the plain rows, as it does in stored files. The plain rows of a
 // high id would stand before the newest run, and each list would have to skip them.
 func (e *Entry) sortedKeywords(lists []keyword) []keyword {
 	if e.SortID == (identity.UUID{}) {

@@ -8,7 +8,7 @@ import (
 
 // A state is what a file says about itself. Each transaction that writes saves it. Its slices never change.
 type state struct {
-	Tx    int   `cbor:"1,keyasint"` // The transaction that has saved it. If that is not the last, an earlier release has written.
+	Tx    int   `cbor:"1,keyasint"` // The transaction that has saved it. If that is not the last, the state is out of date.
 	Clock clock `cbor:"2,keyasint"`
 
 	Since   moment `cbor:"3,keyasint"`           // When the file began, or one that it has copied.
@@ -19,7 +19,7 @@ type state struct {
 	Bytes     [classes]int64 `cbor:"7,keyasint"`           // The usage of all owners.
 	// Format 1 has used the key 8.
 
-	// An entry of an earlier release has no moment. It gets its time minus Shift, but at most Adopted.
+	// An entry of format 1 may have no moment. It gets its time minus Shift, but at most Adopted.
 	Shift       int64  `cbor:"9,keyasint,omitempty"`
 	Adopted     moment `cbor:"10,keyasint,omitempty"`
 	IsUncounted bool   `cbor:"11,keyasint,omitempty"` // The usage lacks some of these entries.
@@ -28,7 +28,7 @@ type state struct {
 	SetAside    uint64 `cbor:"13,keyasint,omitempty"` // At least so many entries of it are lost.
 	SetAsideAt  moment `cbor:"14,keyasint,omitempty"`
 
-	// The tallies count the entries whose ids are below Tallied. If it is zero, they are void. Release 0.4 drops it.
+	// The tallies count the entries whose ids are below Tallied. If it is zero, they are void.
 	Tallied identity.UUID `cbor:"15,keyasint,omitzero"`
 
 	IsRestored bool `cbor:"23,keyasint,omitempty"` // Restore has made the file, and it has not been opened since.
@@ -50,11 +50,11 @@ func (s *state) lostCommits() uint64 {
 	return s.LostCommits
 }
 
-// dateOldEntries sets how the times of entries from an earlier release map to the file's own clock, by which entries
+// dateOldEntries sets how the times of entries without a stamp map to the file's own clock, by which entries
 // age, and returns the Unix milliseconds that stand for now. If isKnown is false, the file had no readable state, and s
 // is reset.
 //
-// Such a release has only times of wall clocks. The newest entry shows when it last ran, unless that lies in the
+// They have only times of wall clocks. The newest entry shows when the file was last used, unless that lies in the
 // future. So the registrar's clock alone cannot make entries older than they are. But each entry has the time of its
 // node: if that clock was behind, the entry counts as older by as much.
 func (s *state) dateOldEntries(n latest, isKnown bool, wall time.Time) (last int64) {
@@ -78,12 +78,12 @@ func (s *state) dateOldEntries(n latest, isKnown bool, wall time.Time) (last int
 // entries, and the bytes and batches are marked for recounting.
 func (t *txn) loadState(wall time.Time) (s state) {
 	isKnown := unsealWithCRC(t.Bucket(bucketMeta).Get(metaState), &s)
-	if isKnown && s.Tx == t.ID() { // Otherwise release 0.3 has written, or the state is damaged.
+	if isKnown && s.Tx == t.ID() { // Otherwise it is missing, out of date or damaged.
 		return s
 	}
 	nowMillis := s.dateOldEntries(t.latestTimes(), isKnown, wall)
 	if !isKnown {
-		// Earlier releases stored when the file began (since), and up to when entries expired (floor).
+		// The file also says when it began (since), and up to when entries expired (floor).
 		since := max(t.meta(metaSince), t.meta(metaFloor))
 		// A start in the future means that the wall clock was ahead then. The oldest entry, if any, is a better
 		// estimate, unless floor is in the future too, because the history cannot reach back before floor.
@@ -95,7 +95,7 @@ func (t *txn) loadState(wall time.Time) (s state) {
 	}
 	// Zero makes the batches be counted again.
 	s.Tallied = identity.UUID{}
-	// The stored usage of each owner lacks what an earlier release wrote. Start from the sum for each class of entry; a
+	// The stored usage of each owner may lack entries. Start from the sum for each class of entry; a
 	// background pass over the entries adds the rest.
 	s.IsUncounted, s.Bytes = true, [classes]int64{}
 	for _, u := range t.usages() {
@@ -155,8 +155,8 @@ func (t *txn) firstBorn() time.Time {
 }
 
 // stampOf returns the time from which the age of e counts. That time, the stamp, is by the file's own clock. Pinned
-// entries, such as unfinished runs, do not age. Entries of earlier releases have no stamp, so their wall-clock time is
-// converted, but to no later than when this release took over the file.
+// entries, such as unfinished runs, do not age. For an entry without a stamp, its wall-clock time is
+// converted, but to no later than when the file got its state.
 func (s *state) stampOf(e *stored) moment {
 	switch {
 	case e.IsPinned():

@@ -1,4 +1,4 @@
--- Registrars of release 0.4 go on working with these tables, so tandem_meta.version stays. A migration raises it to its
+-- This only adds to the tables, so tandem_meta.version stays. A migration raises it to its
 -- own number only if registrars that do not know it must stop.
 
 -- A publication refuses changes of a table without a primary key or this.

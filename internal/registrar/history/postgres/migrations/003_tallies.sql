@@ -1,4 +1,4 @@
--- The counts of the runs that have a batch or a label. Triggers keep them, so registrars of release 0.4 do that, too.
+-- The counts of the runs that have a batch or a label. Triggers keep them.
 -- A change of runs only adds rows here, and so waits for no other. Readers add up the rows.
 CREATE TABLE tandem_tallies (
 	batch   uuid NOT NULL,
@@ -19,7 +19,7 @@ CREATE INDEX tandem_tallies_by_label ON tandem_tallies (label);
 CREATE INDEX tandem_tallies_by_tail ON tandem_tallies (right(batch::text, 6));
 CREATE INDEX tandem_tallies_to_sum ON tandem_tallies (batch) WHERE NOT is_sum;
 
--- The run that a run repeats. Release 0.4 has it only in the CBOR of the head, whose seventh byte begins the run.
+-- The run that a run repeats. It is only in the CBOR of the head, whose seventh byte begins the run.
 -- Texts and arguments may hold any bytes, so this goes from item to item. A damaged head causes no error.
 CREATE FUNCTION tandem_repeats(head bytea) RETURNS uuid LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE

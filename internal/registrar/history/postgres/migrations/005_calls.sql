@@ -1,4 +1,4 @@
--- A failed call is a row of the kind note. Earlier releases find it by none of their queries for runs.
+-- A failed call is a row of the kind note.
 ALTER TABLE tandem_entries ADD COLUMN call_words text COLLATE "C"; -- By which it is found, separated by spaces.
 
 CREATE INDEX tandem_calls ON tandem_entries (id) WHERE call_words IS NOT NULL;

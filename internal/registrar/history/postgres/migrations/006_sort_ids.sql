@@ -1,4 +1,3 @@
--- Release 0.5 leaves this column as it is, and can go on using the tables.
 ALTER TABLE tandem_entries ADD COLUMN sort_id uuid; -- It orders a run whose id does not tell when it was queued.
 
 -- Its indexes are in indexes.go, because building them here would lock the table for five passes over all rows.

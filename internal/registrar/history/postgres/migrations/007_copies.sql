@@ -1,4 +1,4 @@
--- Only copies that keep no state use these tables. Release 0.6 ignores them, and can go on using the others.
+-- Only copies that keep no state use these tables.
 
 -- Such copies have the tables, and no other registrar may use them.
 ALTER TABLE tandem_meta ADD IF NOT EXISTS sealed boolean NOT NULL DEFAULT false;
