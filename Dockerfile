@@ -8,7 +8,7 @@ COPY . .
 # they can be built again and compared. tools/dist/goreleaser.yaml explains the tag.
 ENV CGO_ENABLED=0
 RUN go build -tags grpcnotrace -trimpath -ldflags="-s -w" -o /out/bin/ ./cmd/tandem ./cmd/shim
-# The program acts by its name. These are hard links, because other images copy /bin/node alone.
+# The program acts by its name. These are hard links, so that another image can copy each name alone.
 RUN ln /out/bin/tandem /out/bin/node && ln /out/bin/tandem /out/bin/registrar
 # A registrar without a home or --state-dir keeps its queue in /tmp.
 RUN mkdir -m 1777 /out/tmp

@@ -15,8 +15,8 @@ func withClaims(replicas int, names ...string) string {
 		claims = append(claims, fmt.Sprintf(`{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": %q, "creationTimestamp": null},
 			"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "volumeMode": "Filesystem"}, "status": {"phase": "Pending"}}`, name))
 	}
-	return fmt.Sprintf(`{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "s"},
-		"spec": {"replicas": %d, "template": {"spec": {"containers": [{"image": "tandem:0.6.0"}]}}, "volumeClaimTemplates": [%s]}}`, replicas, strings.Join(claims, ","))
+	return fmt.Sprintf(`{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "s", "annotations": {"tandem-protocol": %q}},
+		"spec": {"replicas": %d, "template": {"spec": {"containers": [{"image": "tandem"}]}}, "volumeClaimTemplates": [%s]}}`, protocol, replicas, strings.Join(claims, ","))
 }
 
 // claim returns a claim of the values. more has further fields of its spec.

@@ -130,9 +130,8 @@ func TestKeysJob_hasANameForEachPod(t *testing.T) {
 	t.Parallel()
 	usual, usualName := keysJob(objects(t, `keys.creator="job"`))
 	for value, want := range map[string]any{
-		`image.tag="0.4.0"`:             mainContainer(usual)["image"],
-		`image.repository="mine:0.4.0"`: "mine:0.4.0",
-		`keys.image="other:1"`:          "other:1",
+		`image.repository="mine:1"`: "mine:1",
+		`keys.image="other:1"`:      "other:1",
 
 		`patches=[{"kind":"Job","spec":{"template":{"spec":{"containers":[{"name":"keys","image":"a"}]}}}}]`: "a",
 		`patches=[{"kind":"Secret","metadata":{"labels":{"backup":"daily"}}}]`:                               mainContainer(usual)["image"],

@@ -60,7 +60,6 @@ func TestServers_refuseWhatTheyCannotHave(t *testing.T) {
 		"realm=blue":                        "remove realm",
 		"tls.secret=x":                      "remove tls",
 		"gateway.service.type=LoadBalancer": "the gateway is at /gateway",
-		"image.tag=0.3.0":                   "remove image.tag",
 		"server.nodePort=30840":             "needs registrar.service.type=NodePort",
 	} {
 		refused(t, []string{"server.enabled=true", set}, want)

@@ -7,17 +7,55 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// installed returns a kubeconfig for a server that has only a StatefulSet with that many registrars, of that
-// version of the chart and with that image.
-func installed(t *testing.T, replicas int, chart, image string) string {
+// protocol is the number that the chart records in the StatefulSet of the registrars.
+const protocol = "2"
+
+// runningRegistrars returns a StatefulSet with that protocol number and so many pods. spec has the fields that say how it keeps its
+// queue.
+func runningRegistrars(number string, replicas int, spec string) string {
+	annotations := "{}"
+	if number != "" {
+		annotations = fmt.Sprintf(`{"tandem-protocol": %q}`, number)
+	}
+	return fmt.Sprintf(`{"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": {"replicas": %d, %s},
+		"metadata": {"name": "tandem-registrar", "annotations": %s, "labels": {"helm.sh/chart": "tandem-0.7.0"}}}`, replicas, spec, annotations)
+}
+
+// The ways in which running registrars keep their queue.
+const (
+	inPods     = `"template": {"spec": {"containers": [{}]}}`
+	inHandover = `"template": {"spec": {"containers": [{"env": [{"name": "TANDEM_HANDOVER"}]}]}}`
+	inDatabase = `"template": {"spec": {"containers": [{}], "volumes": [{"name": "database"}]}}`
+	inVolumes  = inPods + `, "volumeClaimTemplates": [{"metadata": {"name": "state"},
+		"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "3Gi"}}}}]`
+)
+
+// runningNodes returns a Deployment of the Helm release instance, with further fields of its metadata.
+func runningNodes(instance string, replicas int, metadata string) string {
+	return fmt.Sprintf(`{"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"replicas": %d}, "metadata": {"name": "n", %s "labels":
+		{"app.kubernetes.io/name": "tandem", "app.kubernetes.io/instance": %q, "app.kubernetes.io/component": "node"}}}`, replicas, metadata, instance)
+}
+
+// refusalOf returns what the chart says against an upgrade of these registrars and Deployments, if anything.
+func refusalOf(t *testing.T, registrars, deployments string, values ...string) string {
 	t.Helper()
-	return kubeconfigWith(t, map[string]string{statefulSets + "tandem-registrar": fmt.Sprintf(
-		`{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "r", "labels": {"helm.sh/chart": "tandem-%s"}},
-		"spec": {"replicas": %d, "template": {"spec": {"containers": [{"image": %q}]}}}}`, chart, replicas, image)})
+	args := []string{"template", "tandem", "tandem", "--dry-run=server", "--namespace=default", "--kubeconfig=" + kubeconfigWith(t, map[string]string{
+		statefulSets + "tandem-registrar":              registrars,
+		strings.TrimSuffix(statefulSets, "/"):          `{"apiVersion": "apps/v1", "kind": "StatefulSetList", "items": [` + registrars + `]}`,
+		"/apis/apps/v1/namespaces/default/deployments": `{"apiVersion": "apps/v1", "kind": "DeploymentList", "items": [` + deployments + `]}`,
+	})}
+	for _, v := range values {
+		args = append(args, "--set="+v)
+	}
+	// The server knows too few kinds for what follows the rendering, so only errors of the templates count.
+	_, stderr, _ := helm(t, args...)
+	_, refusal, _ := strings.Cut(stderr, "tandem/templates/")
+	return refusal
 }
 
 const statefulSets = "/apis/apps/v1/namespaces/default/statefulsets/"
@@ -26,11 +64,12 @@ const statefulSets = "/apis/apps/v1/namespaces/default/statefulsets/"
 func kubeconfigWith(t *testing.T, there map[string]string) string {
 	t.Helper()
 	answers := map[string]string{
-		"/version":      `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
-		"/api/v1":       `{"groupVersion": "v1", "resources": [{"name": "secrets", "namespaced": true, "kind": "Secret"}]}`,
-		"/apis/apps/v1": `{"groupVersion": "apps/v1", "resources": [{"name": "statefulsets", "namespaced": true, "kind": "StatefulSet"}]}`,
-		"/api":          `{"versions": ["v1"]}`,
-		"/apis":         `{"groups": [{"name": "apps", "versions": [{"groupVersion": "apps/v1", "version": "v1"}]}]}`,
+		"/version": `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
+		"/api/v1":  `{"groupVersion": "v1", "resources": [{"name": "secrets", "namespaced": true, "kind": "Secret"}]}`,
+		"/apis/apps/v1": `{"groupVersion": "apps/v1", "resources": [{"name": "statefulsets", "namespaced": true, "kind": "StatefulSet"},
+			{"name": "deployments", "namespaced": true, "kind": "Deployment"}]}`,
+		"/api":  `{"versions": ["v1"]}`,
+		"/apis": `{"groups": [{"name": "apps", "versions": [{"groupVersion": "apps/v1", "version": "v1"}]}]}`,
 	}
 	maps.Copy(answers, there)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -55,9 +94,7 @@ func TestUpgrade_refusesAStepThatCouldEndSingletons(t *testing.T) {
 		from, to int
 		refusal  string
 	}{{1, 3, ""}, {1, 4, "go to 3 first"}, {3, 7, ""}, {3, 9, "go to 7 first"}, {0, 3, ""}} {
-		// The server knows too few kinds for what follows the rendering, so only the chart's own refusal counts.
-		_, stderr, _ := helm(t, "template", "tandem", "tandem", "--dry-run=server", "--namespace=default",
-			"--kubeconfig="+installed(t, c.from, "0.6.0", "tandem:0.6.0"), fmt.Sprint("--set=registrar.replicas=", c.to))
+		stderr := refusalOf(t, runningRegistrars(protocol, c.from, inPods), "", fmt.Sprint("registrar.replicas=", c.to))
 		if strings.Contains(stderr, "singletons could end") != (c.refusal != "") || !strings.Contains(stderr, c.refusal) {
 			t.Errorf("from %d to %d: got %q, want the refusal %q", c.from, c.to, stderr, c.refusal)
 		}
@@ -68,10 +105,8 @@ func TestUpgrade_ofALoneRegistrarHasAHandover(t *testing.T) {
 	t.Parallel()
 	for value, want := range map[string]bool{
 		"registrar.replicas=1":               true,
-		"registrar.handover=null":            true, // As with the values of an earlier release.
+		"registrar.handover=null":            true, // As with --reuse-values.
 		"registrar.handover=false":           false,
-		`image.tag="0.4.0"`:                  false,
-		`image.tag="0.3.0"`:                  false,
 		"registrar.replicas=3":               false,
 		"registrar.persistence.enabled=true": false,
 		`registrar.database.secret="db"`:     false,
@@ -85,45 +120,58 @@ func TestUpgrade_ofALoneRegistrarHasAHandover(t *testing.T) {
 	}
 }
 
-func TestUpgrade_refusesOnlyAReleaseThatIsTooOld(t *testing.T) {
+func TestUpgrade_toAnotherProtocolIsRefusedWithItsSteps(t *testing.T) {
 	t.Parallel()
-	const ours = "ghcr.io/tandem-actors/tandem:"
-	for _, c := range []struct {
-		chart, image, nextTag string
-		replicas              int
-		isRefused             bool
+	const (
+		backUp         = "kubectl -n default exec tandem-registrar-0 -- tandem backup - > history.backup"
+		stopNodes      = "delete deployment,statefulset --cascade=foreground -l app.kubernetes.io/instance=tandem,app.kubernetes.io/name=tandem,app.kubernetes.io/component=node"
+		stopRegistrars = "kubectl -n default delete statefulset tandem-registrar --cascade=foreground"
+		addVolumes     = "First add volumes"
+		volumes        = "registrar.persistence.enabled=true"
+		three          = "registrar.replicas=3"
+	)
+	nodes, draining := runningNodes("tandem", 3, ""), runningNodes("tandem", 0, `"deletionTimestamp": "2027-01-01T00:00:00Z",`)
+	withStorage, withHandover := []string{backUp, stopNodes, stopRegistrars}, []string{backUp, stopNodes}
+	withNeither := []string{addVolumes, backUp, stopNodes, stopRegistrars}
+	for name, c := range map[string]struct {
+		registrars, nodes string
+		values, want      []string
 	}{
-		{"0.1.0", ours + "custom", "", 3, true},
-		{"0.4.0", ours + "0.1.0", "", 1, true},
-		{"0.1.0", ours + "0.1.0", "", 0, false},
-		{"0.1.0", ours + "custom", "custom", 1, false},
-		{"0.1.0", ours + "0.6.0", "custom", 1, false},
-		{"0.1.0", ours + "0.1.0", "0.4.0", 1, false},
-		{"0.4.0", ours + "0.4.0", "", 1, true},
-		{"0.4.0", ours + "custom", "", 1, true},
-		{"0.5.0", ours + "0.5.0", "", 1, true},
-		{"0.5.0", ours + "0.5.0", "0.5.0", 1, false},
-		{"0.5.0", "localhost/tandem-earlier:0.6.0", "", 1, true},
-		{"0.6.0", ours + "0.5.0", "", 1, true},
-		{"0.6.0", ours + "0.6.0", "custom", 1, false},
-		{"0.6.0", ours + "custom", "", 1, false},
-		{"0.10.0", ours + "0.10.0", "", 1, false},
-		{"0.6.0", "example.com/tandem:0.1.0", "", 1, false}, // Its owner has chosen that number.
+		"the same number":             {runningRegistrars(protocol, 3, inVolumes), nodes, []string{three, volumes}, nil},
+		"a later number":              {runningRegistrars(protocol+"0", 3, inVolumes), nodes, []string{three, volumes}, withStorage},
+		"volumes":                     {runningRegistrars("", 3, inVolumes), nodes, []string{three, volumes}, withStorage},
+		"volumes without nodes":       {runningRegistrars("", 3, inVolumes), "", []string{three, volumes}, withStorage},
+		"volumes with only nodes":     {runningRegistrars("", 0, inVolumes), nodes, []string{three, volumes}, withStorage},
+		"volumes without pods":        {runningRegistrars("", 0, inVolumes), runningNodes("tandem", 0, ""), []string{three, volumes}, nil},
+		"a database":                  {runningRegistrars("", 1, inDatabase), nodes, []string{"registrar.database.secret=db"}, withStorage},
+		"three without storage":       {runningRegistrars("", 3, inPods), nodes, []string{three}, withNeither},
+		"one without a handover":      {runningRegistrars("", 1, inPods), "", nil, withNeither},
+		"the default":                 {runningRegistrars("", 1, inHandover), nodes, nil, withHandover},
+		"the default while it drains": {runningRegistrars("", 1, inHandover), draining, nil, withHandover},
+		"the default without nodes":   {runningRegistrars("", 1, inHandover), runningNodes("other", 3, ""), nil, nil},
+		"the default that grows":      {runningRegistrars("", 1, inHandover), "", []string{three}, withHandover},
 	} {
-		_, stderr, _ := helm(t, "template", "tandem", "tandem", "--dry-run=server", "--namespace=default",
-			"--kubeconfig="+installed(t, c.replicas, c.chart, c.image), "--set-string=image.tag="+c.nextTag)
-		if strings.Contains(stderr, "through each release") != c.isRefused || strings.Contains(stderr, "templates/") != c.isRefused {
-			t.Errorf("%+v: got %q", c, stderr)
+		refusal := refusalOf(t, c.registrars, c.nodes, c.values...)
+		got := slices.DeleteFunc(slices.Clone(withNeither), func(step string) bool { return !strings.Contains(refusal, step) })
+		slices.SortFunc(got, func(a, b string) int { return strings.Index(refusal, a) - strings.Index(refusal, b) })
+		if !slices.Equal(got, c.want) || (refusal == "") != (c.want == nil) {
+			t.Errorf("%s: want the steps %q, got %s", name, c.want, refusal)
 		}
 	}
 }
 
-func TestNotes_nameCommandsThatTheImageHas(t *testing.T) {
+// The next upgrade compares this number, also if the values have annotations.
+func TestUpgrade_recordsTheProtocol(t *testing.T) {
 	t.Parallel()
-	for tag, want := range map[string]string{"": "-- tandem actors\n", "0.4.0": "-- tandem registrar list\n"} {
-		notes, stderr, err := helm(t, "install", "tandem", "tandem", "--dry-run=client", "--set-string=image.tag="+tag)
-		if err != nil || !strings.Contains(notes, want) {
-			t.Errorf("with the tag %q, the notes lack %q: %v\n%s", tag, want, err, stderr)
-		}
+	set := objects(t, `registrar.annotations={"team":"a"}`)["StatefulSet/tandem-registrar"]
+	if got, want := set["metadata"].(object)["annotations"].(object), (object{"team": "a", "tandem-protocol": protocol}); !maps.Equal(got, want) {
+		t.Errorf("the annotations are %v, want %v: Chart.yaml must have release.Protocol, and its first release", got, want)
 	}
+}
+
+func TestImage_ofALowerProtocolIsRefused(t *testing.T) {
+	t.Parallel()
+	refused(t, []string{"image.tag=0.7.0"}, "cannot run ghcr.io/tandem-actors/tandem:0.7.0")
+	refused(t, []string{"image.repository=tandem", "node.image.tag=0.7.0"}, "cannot run tandem:0.7.0")
+	objects(t, `image.repository="example.com/tandem:0.1.0"`) // Its owner has chosen that number.
 }

@@ -70,22 +70,15 @@ func TestMemoryLimit_fitsTheOtherResources(t *testing.T) {
 	}
 }
 
-func TestCommand_isOneThatTheImageHas(t *testing.T) {
+func TestCommand_isTandemUnlessItIsSet(t *testing.T) {
 	t.Parallel()
-	command := func(workload object) any { return mainContainer(workload)["command"] }
 	eachGroup(t, map[string]string{
-		`{}`:                                     "[/bin/tandem]",
-		`{"image":{"tag":"0.4.0"}}`:              "[/bin/tandem]", // As in its own chart, so that its pods stay.
-		`{"image":{"tag":"0.6.0"}}`:              "[/bin/tandem]",
-		`{"image":{"tag":"0.7.0"}}`:              "[/bin/tandem]",
-		`{"image":{"tag":"0.1.0"}}`:              "[/bin/node]",
-		`{"image":{"tag":"` + digest + `"}}`:     "[/bin/node]",
-		`{"image":{"repository":"x/media"}}`:     "[/bin/node]",
-		`{"image":{"repository":"team/tandem"}}`: "[/bin/node]",
+		`{}`:                                 "[/bin/tandem]",
+		`{"image":{"tag":"` + digest + `"}}`: "[/bin/tandem]",
+		`{"image":{"repository":"x/media"}}`: "[/bin/tandem]",
 
-		`{"image":{"repository":"x/media"},"command":["/bin/tandem"]}`: "[/bin/tandem]",
-	}, command, `image.repository="tandem"`)
-	eachGroup(t, map[string]string{`{}`: "[/bin/node]"}, command, `image.tag="0.1.0"`)
+		`{"image":{"repository":"x/media"},"command":["/opt/tandem"]}`: "[/opt/tandem]",
+	}, func(workload object) any { return mainContainer(workload)["command"] })
 }
 
 // In Debian and Ubuntu, /bin is /usr/bin, so a copy of /bin/node would replace Node.js.
@@ -103,16 +96,13 @@ func TestRecipe_copiesOnlyTandem(t *testing.T) {
 		t.Fatal(err)
 	}
 	stdout, stderr, err := helm(t, "install", "tandem", "tandem", "--dry-run=client", "--values="+values,
-		`--set-json=nodes.old={"image":{"repository":"x"},"config":{"pools":{"p":{"command":["p"]}}}}`)
+		`--set-json=nodes.plain={"image":{"repository":"x"},"config":{"pools":{"p":{"command":["p"]}}}}`)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, stderr)
 	}
-	for text, want := range map[string]bool{
-		"nodes.model start /bin/node": false, "nodes.model share a memory limit of 4Gi": true,
-		"nodes.old start /bin/node": true, "nodes.old share a memory limit of 256Mi": true,
-	} {
-		if strings.Contains(stdout, text) != want {
-			t.Errorf("the notes have %q: %t, want %t", text, !want, want)
+	for _, text := range []string{"nodes.model share a memory limit of 4Gi", "nodes.plain share a memory limit of 256Mi"} {
+		if !strings.Contains(stdout, text) {
+			t.Errorf("the notes lack %q", text)
 		}
 	}
 }
@@ -161,7 +151,6 @@ func TestNodes_haveALeaseAndAVolumeForNotes(t *testing.T) {
 		`{"lostAfter":""}`:      dir,
 
 		`{"image":{"repository":"worker","tag":"1"}}`: "15m " + dir,
-		`{"image":{"tag":"0.3.0"}}`:                   "",
 
 		`{"config":{"state_dir":"/data"}}`:                 "15m",
 		`{"extraVolumes":[{"name":"tmp","ephemeral":{}}]}`: "15m",
@@ -186,9 +175,8 @@ func TestNotes_keepNoMachineFromTheAutoscaler(t *testing.T) {
 	const key = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 	const own = `{"podAnnotations":{"` + key + `":"tmp,shm"}`
 	eachGroup(t, map[string]string{
-		`{}`:                              "tandem-node-state,tmp",
-		own + `}`:                         "tmp,shm,tandem-node-state",
-		own + `,"image":{"tag":"0.3.0"}}`: "tmp,shm",
+		`{}`:      "tandem-node-state,tmp",
+		own + `}`: "tmp,shm,tandem-node-state",
 	}, func(workload object) any {
 		return workload["spec"].(object)["template"].(object)["metadata"].(object)["annotations"].(object)[key]
 	})
@@ -258,10 +246,10 @@ func TestExtraObjects_areInstalled(t *testing.T) {
 // The first step of an update changes only the registrars.
 func TestLabels_haveTheVersionOfThePodsImage(t *testing.T) {
 	t.Parallel()
-	for name, workload := range objects(t, `node.image.tag="0.1.0"`) {
+	for name, workload := range objects(t, `node.image.tag="9.1.0"`) {
 		isNode := strings.HasPrefix(name, "Deployment/tandem-node")
-		if isOld := strings.Contains(fmt.Sprint(workload["spec"]), "app.kubernetes.io/version:0.1.0"); isOld != isNode {
-			t.Errorf("the pods of %s have the old version: %t", name, isOld)
+		if isPinned := strings.Contains(fmt.Sprint(workload["spec"]), "app.kubernetes.io/version:9.1.0"); isPinned != isNode {
+			t.Errorf("the pods of %s have the pinned version: %t", name, isPinned)
 		}
 	}
 }

@@ -9,7 +9,6 @@ tandem restore "$backup" --check
 kubectl scale statefulset tandem-registrar --replicas=0
 echo "waiting until they have stopped; a server first lets the calls through its gateway end"
 kubectl wait --for=delete pod -l app.kubernetes.io/instance=tandem,app.kubernetes.io/component=registrar --timeout=24h
-# The image may be of 0.4.0, which has only this name for the command.
 for i in $(seq 0 $((registrars - 1))); do
   kubectl run "restore-$i" -i --rm --restart=Never --image="$image" --override-type=strategic --overrides='{"spec": {
     "securityContext": {"runAsUser": 65532, "fsGroup": 65532},

@@ -9,3 +9,7 @@ home: https://github.com/tandem-actors/tandem
 sources:
   - https://github.com/tandem-actors/tandem
 keywords: [actors, cluster, nats, cancellation, opentelemetry]
+annotations:
+  # The number of the protocol between Tandem's processes, and the first release that has it.
+  tandem-protocol: "2"
+  tandem-protocol-since: "0.8.0"

@@ -60,7 +60,7 @@ keys:
   # [What creates that Secret](../../docs/gitops.md#how-the-keys-are-created): `hook` or `job`. Choose `job` under Argo CD or
   # `helm template`, and if Helm runs no hooks. If empty, the chart uses the Job only for servers that such a tool renders.
   creator: ""
-  # The image of that Job, with its tag. Set this if `image` is your own, and was built from an earlier release.
+  # The image of that Job, with its tag. If empty, `image`.
   image: ""
 
 # Encryption of NATS and HTTP. Without TLS, anyone who can listen on the pods' network can read messages and tokens.
@@ -263,8 +263,7 @@ node:
   lostAfter: 15m
   # [Another image](#your-own-workers), if the programs of a pool need one. Empty fields are taken from `image`.
   image: {repository: "", tag: ""}
-  # The command in that image, like `[/bin/tandem]`. If empty, that for apps and in the Tandem image of this version,
-  # the image's own for a Go program, and otherwise `[/bin/node]`.
+  # The command in that image. If empty, `[/bin/tandem]`, or the image's own for a Go program.
   command: []
   # Extra arguments for `tandem start`, or the arguments of a Go program.
   extraArgs: []

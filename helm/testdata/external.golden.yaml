@@ -370,7 +370,7 @@ spec:
           imagePullPolicy: IfNotPresent
           command: ["/bin/tandem"]
           args:
-            - run
+            - start
             - --name=$(POD_NAME)
             - --realm=default
             - --join-timeout=2m # They start at the same time.
@@ -452,6 +452,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: tandem-registrar
+  annotations:
+    tandem-protocol: "2"
   labels:
     helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"

@@ -419,7 +419,7 @@ metadata:
     app.kubernetes.io/component: handover
 spec:
   replicas: 1
-  minReadySeconds: 2 # In place of a probe, which an image without the handover would fail.
+  minReadySeconds: 2 # In place of a probe: the pod listens within that time.
   strategy: # An update replaces the registrar at the same time, so one pod must always be there.
     type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
@@ -583,9 +583,9 @@ spec:
         - name: node
           image: "ghcr.io/tandem-actors/tandem:v9"
           imagePullPolicy: IfNotPresent
-          command: ["/bin/node"]
+          command: ["/bin/tandem"]
           args:
-            - run
+            - start
             - --name=$(POD_NAME)
             - --realm=blue
             - --join-timeout=2m # They start at the same time.
@@ -764,7 +764,7 @@ spec:
           imagePullPolicy: IfNotPresent
           command: ["/usr/local/bin/node"]
           args:
-            - run
+            - start
             - --name=$(POD_NAME)
             - --realm=blue
             - --join-timeout=2m # They start at the same time.
@@ -867,6 +867,7 @@ metadata:
   name: tandem-registrar
   annotations:
     owner: media
+    tandem-protocol: "2"
   labels:
     helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"

@@ -294,7 +294,7 @@ metadata:
     app.kubernetes.io/component: handover
 spec:
   replicas: 1
-  minReadySeconds: 2 # In place of a probe, which an image without the handover would fail.
+  minReadySeconds: 2 # In place of a probe: the pod listens within that time.
   strategy: # An update replaces the registrar at the same time, so one pod must always be there.
     type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
@@ -455,7 +455,7 @@ spec:
           imagePullPolicy: IfNotPresent
           command: ["/bin/tandem"]
           args:
-            - run
+            - start
             - --name=$(POD_NAME)
             - --realm=default
             - --join-timeout=2m # They start at the same time.
@@ -537,6 +537,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: tandem-registrar
+  annotations:
+    tandem-protocol: "2"
   labels:
     helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"

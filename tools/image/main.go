@@ -195,7 +195,7 @@ func (i *image) files(dir string) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// link gives tandem another name, by which it then acts. It is a hard link, because other images copy /bin/node alone.
+// link gives tandem another name, by which it then acts. It is a hard link, so that another image can copy it alone.
 func link(w *tar.Writer, name string) error {
 	return w.WriteHeader(&tar.Header{Typeflag: tar.TypeLink, Name: name, Linkname: "bin/tandem", Mode: 0o755, ModTime: epoch})
 }

@@ -55,11 +55,13 @@
 {{- end }}
 {{- end }}
 {{- include "tandem.checkResources" (list "registrar" .Values.registrar.resources) }}
+{{- include "tandem.checkImage" (list . nil) }}
 {{- $gateway := false }}
 {{- range $name, $group := include "tandem.groups" . | fromJson }}
 {{- $gateway = or $gateway (and .on .gateway) }}
 {{- include "tandem.checkGo" . }}
 {{- if .exists }}
+{{- include "tandem.checkImage" (list $ .image) }}
 {{- include "tandem.checkResources" (list (printf "nodes.%s" $name) .resources) }}
 {{- end }}
 {{- if and .lostAfter (ne .lostAfter "never") }}
@@ -92,22 +94,5 @@
 {{- fail (printf "registrar.%s and gateway.%s: both would serve all of %s; give each names of its own in %s" $kind $kind (default "any host" .) (last $fields)) }}
 {{- end }}
 {{- end }}
-{{- end }}
-{{- end }}
-
-{{/* Refuses to replace running registrars of a release before 0.6.0 with ones that do not mix with them: (list $ statefulSet).
-All charts and images before 0.4.0 call themselves 0.1.0. */}}
-{{- define "tandem.checkUpgrade" -}}
-{{- $root := first . -}}
-{{- $set := last . -}}
-{{- $running := (first $set.spec.template.spec.containers).image -}}
-{{- $next := include "tandem.image" (list $root nil) -}}
-{{- $hasOldChart := dig "metadata" "labels" "helm.sh/chart" "" $set | regexMatch "^tandem-0[.][1-5][.]" -}}
-{{- $hasOldImage := regexMatch "/tandem-actors/tandem:0[.][1-5][.][0-9]+$" $running -}}
-{{- $hasRecentImage := or (regexMatch "tandem:0[.][67][.]0$" $running) (hasSuffix (printf "tandem:%s" $root.Chart.AppVersion) $running) -}}
-{{- $isOld := or $hasOldImage (and $hasOldChart (not $hasRecentImage)) -}}
-{{- $mixes := or (eq $next $running) (hasSuffix "tandem:0.4.0" $next) -}}
-{{- if and $isOld (not $mixes) (gt (int $set.spec.replicas) 0) }}
-{{- fail (printf "%s has the chart or the image of a release before 0.6.0, which is too old for this one. Nothing has changed. Upgrade through each release up to 0.6.0 first, each with its own chart. Or let the queued runs end, stop all with `kubectl -n %s scale statefulset,deployment -l app.kubernetes.io/instance=%s,app.kubernetes.io/name=%s --replicas=0`, and repeat this upgrade when the pods are gone; registrars without volumes then lose their history. If only the chart is that old, upgrade it once without changing the image." $set.metadata.name $root.Release.Namespace $root.Release.Name (include "tandem.name" $root)) }}
 {{- end }}
 {{- end }}

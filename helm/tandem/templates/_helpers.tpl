@@ -78,22 +78,6 @@ labels:
 {{- end }}
 {{- end }}
 
-{{/* Not empty if the image is known to be that of release 0.4.0 or earlier: (list $ own), as for tandem.image. */}}
-{{- define "tandem.isOldImage" -}}
-{{- if include "tandem.image" . | regexMatch "(^|/)tandem:0[.]([0-3][.][0-9]+|4[.]0)$" }}true{{ end }}
-{{- end }}
-
-{{/* The command of a group's nodes as JSON: (list $ group). Only the Tandem images of this version, and of 0.4.0 to 0.7.0, certainly have
-tandem. Those of earlier versions, and images that were made from them, have /bin/node. An image with apps is newer than those. */}}
-{{- define "tandem.command" -}}
-{{- $root := first . -}}
-{{- $group := last . -}}
-{{- $image := printf "/%s" (include "tandem.image" (list $root $group.image)) -}}
-{{- $isRecent := or (hasSuffix (printf "/tandem:%s" $root.Chart.AppVersion) $image) (regexMatch "/tandem:0[.][4-7][.]0$" $image) -}}
-{{- $hasTandem := and (not (default dict $group.image).repository) $isRecent -}}
-{{- default (list (ternary "/bin/tandem" "/bin/node" (or $hasTandem (not (empty $group.apps))))) $group.command | toJson }}
-{{- end }}
-
 {{/* Where NATS is: given, or in the registrars. */}}
 {{- define "tandem.natsURL" -}}
 {{- default (printf "nats://%s-registrar:4222" (include "tandem.fullname" .)) .Values.nats.url }}
@@ -103,9 +87,7 @@ tandem. Those of earlier versions, and images that were made from them, have /bi
 {{- define "tandem.handover" -}}
 {{- $registrar := .Values.registrar -}}
 {{- $stored := or (default dict $registrar.persistence).enabled (default dict $registrar.database).secret -}}
-{{- /* An image of release 0.4.0 or earlier has no handover, and a change of its pod would drop the queue. */}}
-{{- $isOld := include "tandem.isOldImage" (list . nil) -}}
-{{- if and (eq (int $registrar.replicas) 1) (not $stored) (not $isOld) (ne (toString $registrar.handover) "false") }}
+{{- if and (eq (int $registrar.replicas) 1) (not $stored) (ne (toString $registrar.handover) "false") }}
 {{- include "tandem.fullname" . }}-handover
 {{- end }}
 {{- end }}
@@ -200,9 +182,7 @@ a workload, even with 0 replicas. One that "stays" always has a pod. */}}
 {{- end }}
 {{- $_ := set $group "hasPools" (not (empty (or (default dict $group.config).pools $group.apps))) }}
 {{- $_ := set $group "lostAfter" (dig "lostAfter" $.Values.node.lostAfter $group) }}
-{{- if include "tandem.isOldImage" (list $ $group.image) }}{{/* It has neither leases nor notes, so its pods need not change. */}}
-{{- $_ := unset $group "lostAfter" }}
-{{- else if and (not (default dict $group.config).state_dir) (include "tandem.hasEmptyDir" $group) }}
+{{- if and (not (default dict $group.config).state_dir) (include "tandem.hasEmptyDir" $group) }}
 {{- $_ := set $group "stateVolume" "/var/lib/tandem-node" }}
 {{- end }}
 {{- $full := printf "%s-node" (include "tandem.fullname" $) -}}

@@ -12,16 +12,6 @@ keys, and a tool may prune a Secret that is no longer rendered, so they get the 
 {{- end }}
 {{- end }}
 
-{{/* The image of that Job. Images before 0.6.0 accept an existing Secret, but cannot create one. Only our own repository is known
-to have a later image. */}}
-{{- define "tandem.keysImage" -}}
-{{- $image := include "tandem.image" (list . nil) -}}
-{{- if regexMatch "^ghcr[.]io/tandem-actors/tandem:0[.][0-5][.][0-9]+$" $image }}
-{{- $image = printf "ghcr.io/tandem-actors/tandem:%s" .Chart.AppVersion }}
-{{- end }}
-{{- default $image .Values.keys.image }}
-{{- end }}
-
 {{/* The pod of that Job. It runs where registrars may, but outside of a mesh, whose sidecar could keep the Job from ending. */}}
 {{- define "tandem.keysPod" -}}
 {{- $name := include "tandem.keys" . -}}
@@ -61,7 +51,7 @@ spec:
   {{- end }}
   containers:
     - name: keys
-      image: {{ include "tandem.keysImage" . | quote }}
+      image: {{ default (include "tandem.image" (list . nil)) .Values.keys.image | quote }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       command: [/bin/registrar, keys, show, /etc/tandem/keys]
       env:

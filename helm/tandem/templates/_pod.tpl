@@ -4,13 +4,13 @@ autoscaler need not keep a machine for. */}}
 {{- $root := index . 0 -}}
 {{- $values := index . 1 -}}
 {{- $labels := include "tandem.selectorLabels" $root | fromYaml -}}
-{{- /* Pods that keep the image of an earlier release keep their labels, too, so an upgrade does not replace them. */}}
+{{- /* Pods whose image is pinned keep their labels, too, so an upgrade of the chart does not replace them. */}}
 {{- $tag := regexFind "(^|/)tandem:[0-9]+[.][0-9]+[.][0-9]+$" (include "tandem.image" (list $root $values.image)) | splitList ":" | last -}}
 {{- $_ := set $labels "app.kubernetes.io/version" (default $root.Chart.AppVersion $tag) -}}
 labels: {{- merge (dict) (index . 2) (default dict $values.podLabels) $labels $root.Values.commonLabels | toYaml | nindent 2 }}
 {{- $local := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
 {{- $annotations := merge (dict) (default dict $values.podAnnotations) (index . 3) $root.Values.commonAnnotations (dict $local (index . 4)) }}
-{{- if has "tandem-node-state" (splitList "," (index . 4)) }}{{/* A list in the values may be older than this volume. */}}
+{{- if has "tandem-node-state" (splitList "," (index . 4)) }}{{/* A list in the values need not name this volume. */}}
 {{- $_ := set $annotations $local (append (get $annotations $local | splitList ",") "tandem-node-state" | uniq | join ",") }}
 {{- end }}
 annotations: {{- toYaml $annotations | nindent 2 }}
@@ -92,11 +92,10 @@ env:
   {{- include "tandem.goEnvironment" . | nindent 2 }}
   {{- end }}
   {{- if hasKey $values "direct" }}
-  {{- /* Not a flag, which images of earlier releases would refuse. */}}
+  {{- /* Not a flag, because a Go program takes none of ours. */}}
   - {name: TANDEM_DIRECT, value: {{ eq (toString $values.direct) "false" | ternary "off" "[$(POD_IP)]:7949" | quote }}}
   {{- end }}
   {{- with $values.voters }}
-  {{- /* Not a flag either. */}}
   - {name: TANDEM_VOTERS, value: {{ quote . }}}
   {{- end }}
   {{- if $values.isServer }}

@@ -51,7 +51,6 @@
   (list (ne .Values.realm "default") "servers and the machines that join have the realm default; remove realm")
   (list (include "tandem.tls" .) "servers make their own certificates; remove tls, and give your certificate to registrar.ingress")
   (list $gateway "the gateway is at /gateway of the servers' port; set registrar.service, .ingress or .httpRoute in place of those of gateway")
-  (list (include "tandem.isOldImage" (list . nil)) "the image is too old to take its keys from a Secret; remove image.tag")
   (list (and .Values.server.nodePort (eq .Values.registrar.service.type "ClusterIP")) "server.nodePort needs registrar.service.type=NodePort") }}
 {{- if first . }}{{ fail (printf "server.enabled: %s" (last .)) }}{{ end }}
 {{- end }}

@@ -31,7 +31,7 @@ metadata:
   {{- include "tandem.metadata" (list $ $name "handover" $.Values.registrar.annotations) | nindent 2 }}
 spec:
   replicas: 1
-  minReadySeconds: 2 # In place of a probe, which an image without the handover would fail.
+  minReadySeconds: 2 # In place of a probe: the pod listens within that time.
   strategy: # An update replaces the registrar at the same time, so one pod must always be there.
     type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
@@ -57,7 +57,6 @@ spec:
             - --insecure
             {{- end }}
           env:
-            {{- /* The image of an earlier release ignores these, and runs an idle registrar on the loopback interface. */}}
             - {name: TANDEM_HANDOVER_SERVER, value: ":7948"}
             - {name: TANDEM_HANDOVER, value: "{{ $name }}:7948"}
             {{- if not $.Values.insecure }}

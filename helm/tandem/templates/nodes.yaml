@@ -57,7 +57,7 @@ spec:
           args: {{ toJson . }}
           {{- end }}
           {{- else }}
-          command: {{ include "tandem.command" (list $ .) }}
+          command: {{ default (list "/bin/tandem") .command | toJson }}
           args:
             - start
             - --name=$(POD_NAME)

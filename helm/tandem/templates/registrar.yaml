@@ -19,11 +19,12 @@
 {{- if and (gt (int .spec.replicas) 0) (gt (int $.Values.registrar.replicas) (int $most)) }}
 {{- fail (printf "registrar.replicas=%v: the %v that run and the first new one would be no majority, so singletons could end; go to %v first" $.Values.registrar.replicas .spec.replicas $most) }}
 {{- end }}
-{{- end -}}
+{{- end }}
+{{- $annotations := merge (dict "tandem-protocol" (index .Chart.Annotations "tandem-protocol")) (default dict .Values.registrar.annotations) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "tandem.metadata" (list . $name "registrar" .Values.registrar.annotations) | nindent 2 }}
+  {{- include "tandem.metadata" (list . $name "registrar" $annotations) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-headless
   replicas: {{ .Values.registrar.replicas }}
