@@ -13,7 +13,7 @@ TIMES = 1
 # The trials of e2e have real timeouts, so they run after the simulations, which keep the processors busy.
 TURNS = '$(filter-out ./e2e/,$(LONG))' ./e2e
 
-.PHONY: all lint api docs client-docs check-docs site recording test test-race test-long pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
+.PHONY: all lint api docs client-docs check-docs site recording test test-race test-long test-update pictures conformance mcp-conformance tools backends bench soak fuzz image version dist e2e-dist e2e-k8s e2e-ops
 
 all: lint test
 
@@ -59,6 +59,10 @@ test-long: ## The long trials. TIMES multiplies their seeds and sizes; PKG picks
 	status=0; for packages in $(if $(PKG),'$(PKG)',$(TURNS)); do \
 		TANDEM_TEST_LONG=$(TIMES) go test -run '^TestLong' -count 1 -vet=off -timeout $$((35 * $(TIMES)))m $$packages $(ARGS) || status=1; \
 	done; exit $$status
+
+test-update: ## The long trials with the last release, whose commands it builds from git. RELEASE names another commit.
+	commands=$$(.ci/release $(RELEASE)) && TANDEM_TEST_LONG=1 go test ./e2e -count 1 -vet=off -timeout 35m \
+		-run '^TestLong(Update|Protocol|Values_thatEarlier)' -update.from "$$commands" -update.commit '$(RELEASE)' $(ARGS)
 
 pictures: ## Pictures of all pages of the dashboard in bin/pictures, and the manual's.
 	mkdir -p bin/pictures

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
@@ -128,7 +127,7 @@ func TestDist_linkRunsACluster(t *testing.T) {
 	n.runsACluster("libexec/node")
 }
 
-// Earlier manuals said to copy /bin/node from the image, without /bin/tandem.
+// Another image may copy /bin/node without /bin/tandem.
 func TestDist_imageHasOneProgramWithThreeNames(t *testing.T) {
 	n := newNewcomer(t)
 	n.sh(`tar -xf "$DIST/tandem_${VERSION}_image.tar"
@@ -188,24 +187,13 @@ func TestDist_runsUnderSystemd(t *testing.T) {
 			}
 			n.sh(`cp "$DIST/tandem_${VERSION}_$ARCH.deb" tandem.deb && cp "$CHECKOUT"/e2e/testdata/dist/*.sh .`)
 			n.sh(`cp "$DIST/tandem_${VERSION}_linux_$ARCH.tar.gz" tandem.tar.gz`)
-			last := n.addUnitsOfReleases()
+			n.sh(`git -C "$CHECKOUT" archive --prefix released/ ` + lastRelease(t) + `:deploy/systemd | tar -x`)
 			if name == "upgrade" {
-				n.addEarlierPackage(last)
+				n.addEarlierPackage(lastRelease(t))
 			}
 			t.Log(boot(t, n.home, ". /common.sh; . /"+name+".sh", "--overlay=/usr:"+t.TempDir()+":/usr"))
 		})
 	}
-}
-
-// addUnitsOfReleases puts the files for systemd of each release into a directory below releases. It returns the
-// commit of the last release.
-func (n *newcomer) addUnitsOfReleases() string {
-	n.Helper()
-	commits := regexp.MustCompile(`\b[0-9a-f]{40}\b`).FindAllString(n.sh(`cat "$CHECKOUT/.ci/apidiff"`), -1)
-	n.sh(`for commit in ` + strings.Join(commits, " ") + `; do
-		git -C "$CHECKOUT" archive --prefix "releases/$commit/" "$commit:deploy/systemd" | tar -x
-	done`)
-	return commits[len(commits)-1]
 }
 
 // addEarlierPackage makes earlier.deb, with the programs, units and scripts of a commit. $EARLIER_BIN may name a

@@ -30,7 +30,6 @@ var (
 	fleetWait     = flag.Duration("fleet.wait", 6*stepTimeout, "how long a phase of TestLongFleet may take, beyond -fleet.spread")
 	fleetStorms   = flag.Bool("fleet.storms", false, "also freeze a node, restart a registrar, and kill a third of the light nodes")
 	fleetProfiles = flag.String("fleet.profiles", "", "`directory` for the logs of all processes, and profiles of each phase from registrars and light nodes")
-	fleetEarlier  = flag.String("fleet.earlier", "", "directory with the commands of the previous release, for one registrar and every tenth node")
 )
 
 // lightPerProcess keeps a process below 10,000 open files.
@@ -148,9 +147,7 @@ func (f *fleet) launch(name string, nodes int, path string, args ...string) *fle
 // startRegistrar starts a registrar, with the state that it had before.
 func (f *fleet) startRegistrar(i int, args ...string) {
 	name, path := fmt.Sprint("r", i), filepath.Join(bin, "registrar")
-	if i == 2 && *fleetEarlier != "" {
-		path = filepath.Join(*fleetEarlier, "registrar")
-	} else if *fleetProfiles != "" {
+	if *fleetProfiles != "" {
 		path = filepath.Join(f.dir, "fleet")
 	}
 	if i > 0 {
@@ -168,11 +165,8 @@ func (f *fleet) startRegistrar(i int, args ...string) {
 func (f *fleet) startNodes() {
 	join := f.registrars[0].NATS + "," + f.registrars[1].NATS + "," + f.registrars[2].NATS
 	for i := range f.size - *fleetLight {
-		name, dir := fmt.Sprintf("node%04d", i), bin
-		if i%10 == 5 && *fleetEarlier != "" {
-			dir = *fleetEarlier
-		}
-		f.nodes = append(f.nodes, f.launch(name, 1, filepath.Join(dir, "node"), "run", "--name", name, "--join", join, "--actor", "echo"))
+		name := fmt.Sprintf("node%04d", i)
+		f.nodes = append(f.nodes, f.launch(name, 1, filepath.Join(bin, "node"), "run", "--name", name, "--join", join, "--actor", "echo"))
 	}
 	hosts := 3 * ((*fleetLight + 3*lightPerProcess - 1) / (3 * lightPerProcess)) // So that a third can be killed.
 	for i := range hosts {

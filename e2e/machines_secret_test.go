@@ -15,20 +15,21 @@ import (
 // hostsOfAll has one name for the first three computers.
 const hostsOfAll = "127.0.0.1 localhost\n10.77.0.1 all.example\n10.77.0.2 all.example\n10.77.0.3 all.example\n"
 
-func TestLongUpdate_ofThreeServersMovesToTheSecret(t *testing.T) {
-	oldTandem, newTandem := commandOf(earlierRelease(t)), commandOf(bin)
+func TestLongSecret_threeServersMoveToItOneByOne(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
+	tandem := commandOf(bin)
 	files := &queueCluster{T: t, dir: t.TempDir()}
 	all := newComputers(t, "a", "b", "c", "worker", "laptop", "other")
 	servers, laptop := all[:3], all[4]
 	for _, s := range servers {
 		succeed(t, os.WriteFile(filepath.Join(s.home, "hosts"), []byte(hostsOfAll), 0o600))
 	}
-	running, join := startServers(oldTandem, servers, laptop)
+	running, join := startServers(tandem, servers, laptop)
 	files.write("node.yaml", gatePool)
-	oldTandem(all[3], join, "--config", files.path("node.yaml")).prints(1, `"joined the cluster"`)
+	tandem(all[3], join, "--config", files.path("node.yaml")).prints(1, `"joined the cluster"`)
 	jobs := numbered("job", 10)
-	batch := laptop.queueAtGate(oldTandem, files, jobs)
+	batch := laptop.queueAtGate(tandem, files, jobs)
 	files.awaitBegun(1)
 
 	env := []string{"TANDEM_SECRET=" + rand.Text(), "TANDEM_PEERS=all.example", "TANDEM_VOTERS=3"}
@@ -36,7 +37,7 @@ func TestLongUpdate_ofThreeServersMovesToTheSecret(t *testing.T) {
 		t.Helper()
 		running[i] = servers[i].command(env, filepath.Join(bin, "tandem"), append([]string{"server"}, args...)...)
 		running[i].prints(1, `^Tandem server `)
-		laptop.awaitSuccess(newTandem, "check")
+		laptop.awaitSuccess(tandem, "check")
 	}
 	for i := range servers {
 		running[i].stop(syscall.SIGTERM)
@@ -48,8 +49,8 @@ func TestLongUpdate_ofThreeServersMovesToTheSecret(t *testing.T) {
 	running[1].stop(syscall.SIGKILL)
 	all[5].command(env, filepath.Join(bin, "tandem"), "login", "10.77.0.1").prints(1, `current cluster`)
 	files.write("go", "")
-	all[5].awaitSuccess(newTandem, "wait "+batch)
-	laptop.awaitSuccess(newTandem, "machines", "worker")
+	all[5].awaitSuccess(tandem, "wait "+batch)
+	laptop.awaitSuccess(tandem, "machines", "worker")
 	files.wantOnce(jobs)
 }
 

@@ -4,7 +4,6 @@ package e2e_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,8 +14,8 @@ import (
 )
 
 // It follows "Move from state directories" in docs/postgresql.md.
-func TestLongUpdate_movesServersToCopiesWithoutState(t *testing.T) {
-	old := filepath.Join(earlierRelease(t), "tandem")
+func TestLongMove_ofServersToCopiesWithoutState(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, store := range []string{"postgresql", "built-in"} {
 		t.Run(store, func(t *testing.T) {
@@ -25,19 +24,19 @@ func TestLongUpdate_movesServersToCopiesWithoutState(t *testing.T) {
 			database, _ := newDatabaseFile(t)
 			withDatabase := []string{"--database-file", database}
 			homes := []*serverHome{admin.newServerHome(), admin.newServerHome()}
-			serveOld := func(h *serverHome, command ...string) {
-				h.ports = append(h.ports, "--nats-listen="+testkit.FreeAddr(t)) // Machines of the earlier release come back there.
+			serve := func(h *serverHome, command ...string) {
+				h.ports = append(h.ports, "--nats-listen="+testkit.FreeAddr(t)) // Machines may come back there.
 				if store == "postgresql" {
 					command = append(command, withDatabase...)
 				}
-				h.server = launch(t, h.env, exec.Command(old, h.complete(command...)...))
+				h.server = h.start(h.complete(command...)...)
 				h.server.prints(1, `^  dashboard `)
 			}
-			serveOld(homes[0], "server", "--name=a")
-			admin.eventually(strings.Fields(homes[0].server.prints(1, `^  tandem (login \S+ --token \S+)$`)[1])...)
-			serveOld(homes[1], append(strings.Fields(admin.eventually("token", "server"))[1:], "--name=b")...)
+			serve(homes[0], "server", "--name=a")
+			admin.eventually(strings.Fields(homes[0].server.prints(1, `^  td (login \S+ --token \S+)$`)[1])...)
+			serve(homes[1], append(strings.Fields(admin.eventually("token", "server"))[1:], "--name=b")...)
 			join := slices.Clip(strings.Fields(admin.eventually("token", "join"))[1:])
-			awaitJoin(launch(t, admin.withHome().env, exec.Command(old, append(join, "--name=gpu", "--pool=sh=sh -c")...)))
+			awaitJoin(admin.withHome().start(append(join, "--name=gpu", "--pool=sh=sh -c")...))
 			revoked := strings.Fields(admin.eventually("token", "login", "bob"))[1:]
 			admin.eventually("token", "revoke", "bob")
 			run := admin.eventually("exec", "--queue", "later")
@@ -66,7 +65,7 @@ func TestLongUpdate_movesServersToCopiesWithoutState(t *testing.T) {
 			admin.awaitMoved(homes, database)
 
 			admin.await(run, "runs", "--state=queued", "-o", "name")
-			admin.eventually("exec", "sh", "--", "true") // On the machine of the earlier release.
+			admin.eventually("exec", "sh", "--", "true") // On the machine that has kept running.
 			admin.withHome().expect(7, `revoked`, revoked...)
 			late := admin.withHome()
 			late.env = append(late.env, secret)

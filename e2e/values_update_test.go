@@ -3,6 +3,8 @@
 package e2e_test
 
 import (
+	"cmp"
+	"flag"
 	"maps"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 )
+
+var updateCommit = flag.String("update.commit", "", "commit of the commands in -update.from, if that is not the last release")
 
 // prepareValuesAt is prepareValues for the release with that commit.
 func prepareValuesAt(t *testing.T, rows []*valueRow, commit, commands string) *valuesRelease {
@@ -20,7 +24,7 @@ func prepareValuesAt(t *testing.T, rows []*valueRow, commit, commands string) *v
 	root, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
 	runBuildStep(t, "..", "git", "archive", "-o", archive, commit)
 	runBuildStep(t, root, "tar", "-xf", archive)
-	r := prepareValues(t, rows, commit, root, commands)
+	r := prepareValues(t, rows, "earlier", root, commands)
 	r.env = []string{"VALUES_EARLIER=1"}
 	return r
 }
@@ -96,18 +100,14 @@ func tripsWhere(trips []trip, holds func(trip) bool) []trip {
 }
 
 func TestLongValues_thatEarlierReleasesHaveStoredAreReadRightly(t *testing.T) {
-	for commit, commands := range map[string]func(*testing.T) string{"56c698a7": earlierRelease} {
-		t.Run(commit, func(t *testing.T) {
-			rows := readValueRows(t)
-			old, today := prepareValuesAt(t, rows, commit, commands(t)), prepareValues(t, rows, "today", "..", bin)
-			perCluster := len(rows)
-			if !old.hasGo { // That release keeps 256 schedules of an owner, and a value needs up to 20.
-				perCluster = 12
-			}
-			for some := range slices.Chunk(rows, perCluster) {
-				t.Run("from "+some[0].name, func(t *testing.T) { checkStoredValues(t, some, old, today) })
-			}
-		})
+	commands, rows := earlierRelease(t), readValueRows(t)
+	old, today := prepareValuesAt(t, rows, cmp.Or(*updateCommit, lastRelease(t)), commands), prepareValues(t, rows, "today", "..", bin)
+	perCluster := len(rows)
+	if !old.hasGo { // That release keeps 256 schedules of an owner, and a value needs up to 20.
+		perCluster = 12
+	}
+	for some := range slices.Chunk(rows, perCluster) {
+		t.Run("from "+some[0].name, func(t *testing.T) { checkStoredValues(t, some, old, today) })
 	}
 }
 

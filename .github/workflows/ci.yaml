@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # .ci/apidiff needs the commits of the releases.
+          fetch-depth: 0 # Tests need the commit of the last release.
           persist-credentials: false
       - uses: actions/setup-go@v5
         with: {go-version: 1.26.x}

@@ -52,10 +52,10 @@ if [ ! -e "$RIG/python-trixie.tar" ]; then
 fi
 
 # The chart and the commands of the last release, from which a test upgrades.
-release=56c698a7
+release=$(sed -n 's/^last=//p' .ci/release)
 export EARLIER=$RIG/$release
 rm -rf "$EARLIER" && mkdir "$EARLIER"
-git archive $release | tar -x -C "$EARLIER"
+git archive "$release" | tar -x -C "$EARLIER"
 if [ -n "${EARLIER_BIN:-}" ]; then
 	mkdir "$EARLIER/bin" && cp "$EARLIER_BIN"/{tandem,node,registrar,shim} "$EARLIER/bin"
 else

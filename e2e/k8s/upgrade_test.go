@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,40 +18,42 @@ import (
 	"time"
 )
 
-// One registrar of the last release, which has a volume, is upgraded together with all nodes while runs are queued.
-func TestUpgrade_ofOneRegistrarWithAVolume(t *testing.T) {
-	u := prepareUpgrade(t)
-	u.provideVolumes(t, 1)
-	const lone = "registrar: {replicas: 1, persistence: {enabled: true}}"
-	u.installEarlier(t, lone)
+// A cluster of the last release keeps its history and its waiting runs through the steps that the chart prints.
+func TestUpgrade_byThePrintedStepsLosesNothing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		values  string
+		volumes int
+	}{
+		"default": {values: "registrar: {replicas: 1}"},
+		"volumes": {values: "registrar: {persistence: {enabled: true}}", volumes: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := prepareUpgrade(t)
+			u.provideVolumes(t, tt.volumes)
+			u.installEarlier(t, tt.values)
+			u.isWell(t)
+			ended := strings.TrimSpace(u.inside(t, "tandem", "exec", "-d", "sh", "--", "true"))
+			u.remembers(t, ended)
+			// It can succeed only under this release, however soon it begins.
+			waiting := strings.TrimSpace(u.inside(t, "tandem", "exec", "-d", "sh", "--retries=1000", "--retry-delay=5s", "--",
+				"/bin/tandem --version | grep -F "+version(t, chart)))
 
-	// With this label and an image of an unknown release, the registrar looks like one of 0.5.
-	u.kubectl(t, "label", "--overwrite", registrars, "helm.sh/chart=tandem-0.5.0")
-	if _, err := try("helm", u.helmArgs(t, chart, manual(t, "yaml"), lone)...); !strings.Contains(fmt.Sprint(err), "through each release") {
-		t.Fatalf("an upgrade from release 0.5 must fail, and name the way: %v", err)
+			_, refusal := try("helm", u.helmArgs(t, chart, manual(t, "yaml"), tt.values)...)
+			before, _, _ := strings.Cut(fmt.Sprint(refusal), "Repeat this upgrade")
+			steps := regexp.MustCompile(`(?m)^    .*kubectl .*`).FindAllString(before, -1)
+			if len(steps) == 0 {
+				t.Fatalf("a rolling upgrade must fail, and print the steps: %v", refusal)
+			}
+			u.newReader(t).sh(t, strings.Join(steps, "\n"))
+			u.deploy(t, chart, manual(t, "yaml"), tt.values)
+			u.isWell(t)
+			u.remembers(t, ended)
+			u.remembers(t, waiting)
+		})
 	}
-	u.runs(t, map[string]int{earlierImage(t): 3, modelImage + ":0": 2})
-	// The label goes, because Helm may refuse to change a field that kubectl has set.
-	u.kubectl(t, "label", registrars, "helm.sh/chart-")
-
-	u.queueRuns(t, func() {
-		u.deploy(t, chart, manual(t, "yaml"), lone)
-		u.runs(t, map[string]int{currentImage(t): 3, modelImage + ":1": 2})
-		u.isWell(t)
-	})
 }
 
-// This chart works with the image of the last release, and the chart of that release with this image.
-func TestUpgrade_ofOnlyTheChartOrTheImage(t *testing.T) {
-	u := prepareUpgrade(t)
-	for _, mix := range []struct{ chart, image string }{{chart, earlierImage(t)}, {earlierChart(), currentImage(t)}} {
-		run(t, "helm", "upgrade", "--install", "tandem", mix.chart, "--namespace="+u.namespace, "--wait", "--set=image.repository="+mix.image)
-		run(t, "helm", "test", "tandem", "--namespace="+u.namespace, "--timeout="+waitTimeout.String())
-	}
-}
-
-// earlierRepository keeps the image of the last release apart from that of this source, which may have the same tag.
-// It does not end with tandem, so the chart does not know the release from the image.
+// earlierRepository keeps the image of the last release apart from that of this source.
 const earlierRepository = "localhost/tandem-earlier"
 
 func earlierChart() string { return os.Getenv("EARLIER") + "/helm/tandem" }
@@ -61,7 +64,7 @@ func currentImage(t *testing.T) string { return "ghcr.io/tandem-actors/tandem:" 
 
 // earlierWorkers returns the values of the manual for the worker of the last release.
 func earlierWorkers(t *testing.T) string {
-	return strings.NewReplacer(`tag: "1"`, `tag: "0"`, "command: [/bin/tandem]", "").Replace(manual(t, "yaml"))
+	return strings.Replace(manual(t, "yaml"), `tag: "1"}`, `tag: "0"}`+"\n    command: [/bin/tandem]", 1)
 }
 
 // An upgrade is a release that begins with the chart and the images of the last release.
@@ -80,9 +83,8 @@ func prepareUpgrade(t *testing.T) *upgrade {
 		b := newBuilder(t)
 		b.build(t, modelImage+":1", manual(t, "dockerfile"), example)
 		b.build(t, earlierImage(t), "FROM "+b.base+"\nCOPY tandem node registrar shim /bin/", os.Getenv("EARLIER")+"/bin") // They may need its libc.
-		// Earlier manuals said to copy node and shim.
-		b.build(t, modelImage+":0", "FROM "+b.base+"\nCOPY --from="+earlierImage(t)+" /bin/node /bin/shim /bin/\n"+
-			"COPY model.py /app/\nRUN node worker helper python > /app/worker.py", example)
+		b.build(t, modelImage+":0", "FROM "+b.base+"\nCOPY --from="+earlierImage(t)+" /bin/tandem /bin/\n"+
+			"COPY model.py /app/\nRUN tandem worker helper python > /app/worker.py", example)
 	})
 	return &upgrade{logbooks: sharedDir(t), release: prepare(t)}
 }

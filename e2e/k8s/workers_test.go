@@ -37,30 +37,27 @@ var generates = question{
 	target: "model/generate", body: `{"prompt": "to be", "max_tokens": 10}`, want: `"outcome":"ok"`, interval: 200 * time.Millisecond,
 }
 
-// A cluster of the last release, with three registrars and no volumes, is upgraded under load. Then it gets a worker that
-// was built as the manual says.
+// A cluster with three registrars and no volumes has a worker that was built as the manual says. Its pods are replaced under load.
 func TestWorkers_ofOnesOwn(t *testing.T) {
 	r := prepareUpgrade(t)
-	values, earlierValues := manual(t, "yaml"), earlierWorkers(t)
-	change := func(tag string, texts ...string) func(*testing.T) {
-		return func(t *testing.T) {
-			r.queueRuns(t, func() {
-				r.request(t, generates, func() {
-					r.deploy(t, chart, texts...)
-					r.runs(t, map[string]int{currentImage(t): 5, modelImage + ":" + tag: 2})
-				})
+	values, images := manual(t, "yaml"), map[string]int{currentImage(t): 5, modelImage + ":1": 2}
+	change := func(t *testing.T) {
+		r.queueRuns(t, func() {
+			r.request(t, generates, func() {
+				r.deploy(t, chart, values, "commonAnnotations: {round: second}", "nodes: {model: {config: {run_log_dir: /logs, state_dir: /state}}}")
+				r.runs(t, images)
 			})
-			r.isWell(t) // It would warn of runs that wait at registrars without volumes.
-		}
+		})
+		r.isWell(t) // It would warn of runs that wait at registrars without volumes.
 	}
-	r.installEarlier(t)
-	r.runs(t, map[string]int{earlierImage(t): 5, modelImage + ":0": 2})
+	r.deploy(t, chart, values)
+	r.names(t, "sh", 2)
+	r.runs(t, images)
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
 	}{
-		{"an upgrade with the same values fails no job", change("0", earlierValues)},
-		{"a change to the image of the manual fails no job", change("1", values, "nodes: {model: {config: {run_log_dir: /logs, state_dir: /state}}}")},
+		{"a rolling upgrade fails no job", change},
 		{"a run is canceled, and the worker stays", r.cancelRun},
 		{"a worker has a name and a home", r.lookAtAccount},
 	} {

@@ -7,14 +7,25 @@ import (
 	"testing"
 )
 
-// Go's names are left to .ci/apidiff.
-func TestChangelog_hasEachNameThatIsGoneSinceTheLastRelease(t *testing.T) {
-	t.Parallel()
-	releases := regexp.MustCompile(`(?m)^\t([0-9a-f]{40}) #`).FindAllStringSubmatch(text(t, ".ci/apidiff"), -1)
-	last := releases[len(releases)-1][1]
+// lastRelease returns the commit of the last release, and skips the test without it.
+func lastRelease(t *testing.T) string {
+	t.Helper()
+	last := regexp.MustCompile(`[0-9a-f]{40}`).FindString(text(t, ".ci/release"))
 	if err := exec.CommandContext(t.Context(), "git", "cat-file", "-e", last).Run(); err != nil {
 		t.Skipf("it needs git, and a clone with the release %s: %v", last, err)
 	}
+	return last
+}
+
+// newestChanges returns the first section of the changelog.
+func newestChanges(t *testing.T) string {
+	t.Helper()
+	return strings.Split(text(t, "CHANGELOG.md"), "\n## ")[1]
+}
+
+func TestChangelog_hasEachNameThatIsGoneSinceTheLastRelease(t *testing.T) {
+	t.Parallel()
+	last := lastRelease(t)
 	const (
 		flag     = `(--[a-z][a-z-]+)`
 		variable = `\b(TANDEM_[A-Z_]+)`
@@ -24,7 +35,7 @@ func TestChangelog_hasEachNameThatIsGoneSinceTheLastRelease(t *testing.T) {
 		key      = `"([^"]+)": [{[]`
 		param    = `"name": "([^"]+)"`
 	)
-	changes := strings.Split(text(t, "CHANGELOG.md"), "\n## ")[1]
+	changes := newestChanges(t)
 	for file, patterns := range map[string][]string{
 		"docs/commands.md":       {heading, flag, variable},
 		"docs/settings.md":       {flag, variable, "\\*\\*`([^`]+)`", "\\| `([a-z_.]+)`"},

@@ -33,28 +33,36 @@ func TestAPI_methodsAndFieldsCanBeRead(t *testing.T) {
 // importPackages compiles packages of the module, and returns their types by directory.
 func importPackages(t *testing.T, dirs []string) map[string]*types.Package {
 	t.Helper()
-	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-f", "{{.ImportPath}} {{.Export}}")
+	var paths []string
 	for _, dir := range dirs {
-		list.Args = append(list.Args, module+"/"+dir)
+		paths = append(paths, module+"/"+dir)
 	}
+	imports, packages := compiledImporter(t, paths), map[string]*types.Package{}
+	for i, dir := range dirs {
+		var err error
+		if packages[dir], err = imports.Import(paths[i]); err != nil {
+			t.Fatalf("compile %s: %v", dir, err)
+		}
+	}
+	return packages
+}
+
+// compiledImporter compiles the packages with these paths, which the other tests need anyway. One that is missing or has an
+// error fails when it is imported.
+func compiledImporter(t *testing.T, paths []string) types.Importer {
+	t.Helper()
+	list := exec.CommandContext(t.Context(), "go", append([]string{"list", "-e", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)
 	list.Stderr = t.Output()
 	out, err := list.Output()
 	if err != nil {
-		t.Fatalf("compile %s: %v", dirs, err)
+		t.Fatalf("compile %s: %v", paths, err)
 	}
 	files := map[string]string{}
 	for line := range strings.Lines(string(out)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		files[path] = file
 	}
-	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
-	packages := map[string]*types.Package{}
-	for _, dir := range dirs {
-		if packages[dir], err = imports.Import(module + "/" + dir); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return packages
+	return importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 }
 
 // unreadable describes the parts of an exported type that have no page in the documentation.

@@ -108,7 +108,7 @@ def main() -> None:
     figures: bench.Figures = defaultdict(lambda: defaultdict(list))
     with tempfile.TemporaryDirectory() as directory:
         programs = Path(directory)
-        build(bench.TREE, programs / "tandem", "tandem.go", "tandem_bulk.go")
+        build(bench.TREE, programs / "tandem", "tandem.go")
         build(bench.HERE / "river", programs / "river", "river.go")
         if args.before:
             build(args.before, programs / "before", "tandem.go")

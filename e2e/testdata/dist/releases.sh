@@ -1,7 +1,7 @@
-# The units and settings of each release, installed by hand, work with the package. So do the package's own.
-install -m 644 -D -t /etc/tandem /releases/378*/node.yaml
+# The units and settings of the last release, installed by hand, work with the package. So do the package's own.
+install -m 644 -D -t /etc/tandem /released/node.yaml
 install_package
-cmp /releases/378*/node.yaml /etc/tandem/node.yaml
+cmp /released/node.yaml /etc/tandem/node.yaml
 tandem keys new /etc/tandem/keys
 chown -R tandem: /etc/tandem/keys
 export TANDEM_KEYS=/etc/tandem/keys
@@ -17,14 +17,10 @@ try() {
 	tandem exec echo --json '"hello"' | grep hello
 }
 
-for release in /releases/*; do
-	cp "$release"/*.service /etc/systemd/system/
-	try "$release"
-	test "$(systemctl show -P FragmentPath tandem-node)" = /etc/systemd/system/tandem-node.service
-	tandem exec gpu >/devices
-	if grep -q ^PrivateDevices=yes "$release/tandem-node.service"; then fails grep nvidia0 /devices; fi
-	systemctl stop tandem-node tandem-registrar
-done
+cp /released/*.service /etc/systemd/system/
+try /released
+test "$(systemctl show -P FragmentPath tandem-node)" = /etc/systemd/system/tandem-node.service
+systemctl stop tandem-node tandem-registrar
 
 rm /etc/systemd/system/tandem-*.service
 try /usr/share/tandem

@@ -1,6 +1,5 @@
-# The package replaces that of the last release, in which node and registrar are files, while its services run.
+# The package replaces that of the last release, as docs/upgrades.md says.
 dpkg --force-depends --install /earlier.deb
-test ! -L /opt/tandem/bin/node
 tandem keys new /etc/tandem/keys
 chown -R tandem: /etc/tandem/keys
 export TANDEM_KEYS=/etc/tandem/keys
@@ -11,18 +10,14 @@ systemctl start tandem-registrar tandem-node
 id=$(soon tandem exec -d say -- before)
 tandem wait "$id"
 
-install_package | grep 'systemctl restart tandem-node'
+# Installing restarts nothing, and names the services that are not updated yet.
+install_package | grep tandem-node
 has_links
-tandem exec say -- old | grep old
-systemctl reload tandem-node
+systemctl stop tandem-node
+systemctl stop tandem-registrar
 for unit in tandem-registrar tandem-node; do
-	systemctl restart $unit
+	systemctl start $unit
 	test "$(readlink "/proc/$(systemctl show -P MainPID $unit)/exe")" = /opt/tandem/bin/tandem
-	soon tandem exec say -- $unit
 done
+soon tandem exec say -- after
 tandem logs "$id" | grep before
-
-# On the way back, no file is written through a link.
-dpkg --force-depends --install /earlier.deb
-test ! -L /opt/tandem/bin/node
-tandem server --help >/dev/null

@@ -127,8 +127,7 @@ func (b *bench) bulk(ctx context.Context) {
 	for i := range jobs {
 		jobs[i].Arg = i
 	}
-	s := any(b.system).(interface{ queueAll(context.Context, []echo) }) // An earlier checkout is built without it.
-	took, _ := b.measure(func() { s.queueAll(ctx, jobs) })
+	took, _ := b.measure(func() { b.system.queueAll(ctx, jobs) })
 	note("queued in bulk/s", float64(b.runs)/took.Seconds())
 }
 

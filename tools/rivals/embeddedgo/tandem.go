@@ -25,6 +25,14 @@ func (s *system) queue(ctx context.Context, e echo) *cluster.Run[int] {
 	return must(echoFunc.Queue(ctx, s.portal, e, cluster.RunOptions{}))
 }
 
+func (s *system) queueAll(ctx context.Context, jobs []echo) {
+	runs := make([]cluster.NewRun[echo], len(jobs))
+	for i, e := range jobs {
+		runs[i].Arg = e
+	}
+	must(echoFunc.QueueAll(ctx, s.portal, runs))
+}
+
 func (s *system) call(ctx context.Context, e echo) {
 	if got := must(s.queue(ctx, e).Wait(ctx)); got != e.Arg {
 		log.Fatalf("a run has returned %d instead of %d", got, e.Arg)

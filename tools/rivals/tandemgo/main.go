@@ -65,8 +65,7 @@ func endpoint(options []string) cluster.Endpoint {
 		e = e.WithDefaults(cluster.RunOptions{Retries: 3, RetryOn: "error,drained,lost", LostAfter: time.Minute})
 	}
 	if slices.Contains(options, "prefetch") {
-		// The assertion lets this file compile with an earlier checkout, which lacks the method.
-		e = any(e).(interface{ WithPrefetch(bool) cluster.Endpoint }).WithPrefetch(true)
+		e = e.WithPrefetch(true)
 	}
 	return e
 }

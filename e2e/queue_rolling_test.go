@@ -5,7 +5,6 @@ package e2e_test
 import (
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -19,32 +18,19 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
-var updateFrom = flag.String("update.from", "", "directory with the commands of the release 56c698a7, for TestLongUpdate")
-
-// earlierRelease returns the directory with the commands of the previous release.
-func earlierRelease(t *testing.T) string {
-	t.Helper()
-	testkit.Long(t)
-	if *updateFrom == "" {
-		t.Skip("needs the commands of the release 56c698a7: name their directory with -update.from")
-	}
-	return *updateFrom
-}
-
-// An update is a cluster of an earlier release in which runs wait.
+// An update is a cluster in which runs wait while its processes are replaced one by one.
 type update struct {
 	*queueCluster
 	nodes   []*program
 	empties bool // Registrars lose their state directories, as pods without volumes do.
 }
 
-func (u *update) startNode(from string, i int) {
+func (u *update) startNode(i int) {
 	u.Helper()
-	u.nodes[i] = u.worker(from, fmt.Sprint("w", i), gatePool, "--drain-grace", "1h")
+	u.nodes[i] = u.worker(bin, fmt.Sprint("w", i), gatePool, "--drain-grace", "1h")
 }
 
 // drain begins the drain of a node, and lets the job end that it has.
@@ -55,14 +41,14 @@ func (u *update) drain(i int) {
 	u.write(fmt.Sprint("go-w", i), "")
 }
 
-// renew starts a node of this release when the drained one has exited.
+// renew starts a new node when the drained one has exited.
 func (u *update) renew(i int) {
 	u.Helper()
 	if code := u.nodes[i].wait(); code != 0 {
 		u.Errorf("the node w%d exits with %d", i, code)
 	}
 	u.check(os.Remove(u.path(fmt.Sprint("go-w", i))))
-	u.startNode(bin, i)
+	u.startNode(i)
 }
 
 func (u *update) replaceRegistrar(i int) {
@@ -111,7 +97,7 @@ func (u *update) asAStatefulSet() {
 func (u *update) asADeployment() {
 	old := len(u.nodes)
 	u.nodes = append(u.nodes, nil)
-	u.startNode(bin, old)
+	u.startNode(old)
 	for i := range old {
 		u.drain(i)
 	}
@@ -121,8 +107,8 @@ func (u *update) asADeployment() {
 	}
 }
 
-func TestLongUpdate_keepsQueuedRuns(t *testing.T) {
-	old := earlierRelease(t)
+func TestLongRolling_keepsQueuedRuns(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		name              string
@@ -136,16 +122,16 @@ func TestLongUpdate_keepsQueuedRuns(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			u := &update{queueCluster: newQueueCluster(t, old, tt.registrars), nodes: make([]*program, tt.nodes)}
+			u := &update{queueCluster: newQueueCluster(t, bin, tt.registrars), nodes: make([]*program, tt.nodes)}
 			for i := range u.nodes {
-				u.startNode(old, i)
+				u.startNode(i)
 			}
 			early, late := numbered("early", 3), numbered("late", 100)
 			u.write("go", "")
-			done := u.queue(old, early, "gate")
+			done := u.queue(bin, early, "gate")
 			u.awaitCounts(done, counts{"ok": len(early)})
 			u.check(os.Remove(u.path("go")))
-			batch := u.queue(old, late, "gate")
+			batch := u.queue(bin, late, "gate")
 			u.awaitBegun(len(early) + tt.nodes)
 
 			tt.replace(u)
@@ -229,8 +215,8 @@ func (u *update) keepStarting(urls ...string) (stop func() map[string]identity.U
 	}
 }
 
-func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
-	old := earlierRelease(t)
+func TestLongRolling_runsEachAcceptedRunOnce(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		registrars      int
@@ -244,14 +230,14 @@ func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			u := &update{queueCluster: newQueueCluster(t, old, tt.registrars), empties: tt.empties}
-			u.worker(old, "slow", gatePool)
-			u.worker(old, "quick", quickPool)
-			_, oldURL := u.gateway(old, "old")
-			_, newURL := u.gateway(bin, "new")
+			u := &update{queueCluster: newQueueCluster(t, bin, tt.registrars), empties: tt.empties}
+			u.worker(bin, "slow", gatePool)
+			u.worker(bin, "quick", quickPool)
+			_, firstURL := u.gateway(bin, "first")
+			_, secondURL := u.gateway(bin, "second")
 			waiting := numbered("waiting", 20)
-			batch := u.queue(old, waiting, "gate")
-			stop := u.keepStarting(oldURL, newURL)
+			batch := u.queue(bin, waiting, "gate")
+			stop := u.keepStarting(firstURL, secondURL)
 			u.awaitBegun(30)
 			for i := range u.registrars {
 				if tt.atOnce {
@@ -260,7 +246,7 @@ func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
 				}
 				u.replaceRegistrar(i)
 				u.awaitBegun(len(u.logbook()) + 30)
-				for _, r := range u.registrars { // Both releases give whole lists.
+				for _, r := range u.registrars { // Each gives whole lists.
 					(&queueCluster{T: t, registrars: []*registrar{r}}).awaitCounts(batch, counts{"running": 1, "queued": 19})
 				}
 			}
@@ -270,7 +256,7 @@ func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
 			}
 			accepted := stop()
 			for key, want := range accepted {
-				if got, err := startQuick(soon(t), newURL, key); got != want {
+				if got, err := startQuick(soon(t), secondURL, key); got != want {
 					t.Errorf("a repeat of %s gets run %v, %v; want %v", key, got, err, want)
 				}
 			}
@@ -283,108 +269,4 @@ func TestLongUpdate_runsEachAcceptedRunOnce(t *testing.T) {
 			t.Logf("%d starts were accepted", len(accepted))
 		})
 	}
-}
-
-func TestLongUpdate_keepsWaitingRunsInARollback(t *testing.T) {
-	old := earlierRelease(t)
-	t.Parallel()
-	withEachStore(t, func(t *testing.T, flags ...string) {
-		u := &update{queueCluster: newQueueCluster(t, bin, 3, flags...)}
-		u.worker(old, "work", gatePool)
-		jobs := numbered("job", 10)
-		batch := u.queue(old, jobs, "gate")
-		u.awaitCounts(batch, counts{"running": 1, "queued": 9})
-		for i := range u.registrars {
-			u.stopRegistrar(i)
-			u.serve(old, i)
-			u.awaitRegistrars()
-			(&queueCluster{T: t, registrars: u.registrars[i:]}).awaitCounts(batch, counts{"running": 1, "queued": 9})
-		}
-		if held := u.status("gate").Held; held != 0 {
-			t.Errorf("%d runs are on hold, want none", held)
-		}
-		u.write("go", "")
-		u.awaitCounts(batch, counts{"ok": len(jobs)})
-		u.replaceRegistrars()
-		u.awaitEmpty("gate")
-		u.awaitCounts(batch, counts{"ok": len(jobs)})
-		u.wantOnce(jobs)
-	})
-}
-
-func TestLongUpdate_mixesReleases(t *testing.T) {
-	old := earlierRelease(t)
-	t.Parallel()
-	for name, from := range map[string]struct{ registrar, node, gateway, command string }{
-		"old joined command":         {bin, bin, "", old},
-		"old gateway and command":    {bin, bin, old, old},
-		"old gateway":                {bin, bin, old, bin},
-		"old command at new gateway": {bin, bin, bin, old},
-		"old node":                   {bin, old, "", bin},
-		"old node and new gateway":   {bin, old, bin, bin},
-		"old registrar":              {old, bin, "", bin},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := newQueueCluster(t, from.registrar, 1)
-			c.worker(from.node, "work", gatePool)
-			var way []string
-			if from.gateway != "" {
-				_, url := c.gateway(from.gateway, "gate")
-				way = []string{"--gateway", url}
-			}
-			c.useQueue(from.command, way)
-		})
-	}
-}
-
-// useQueue queues, lists, cancels, attaches to and waits for runs. way has the flags that lead a command to the cluster.
-func (c *queueCluster) useQueue(from string, way []string) {
-	with := func(args ...string) []string { return slices.Concat(args[:1], way, args[1:]) }
-	queue := func(job string) string { return c.node(from, with("exec", "-d", "--queue", "gate", "--", job)...) }
-	runsOf := func(id string) []journal.Run { // The id is that of a run or a batch.
-		return slices.DeleteFunc(c.runs(""), func(r journal.Run) bool { return r.ID.String() != id && r.Batch.String() != id })
-	}
-	wantCanceled := func(id, reason string) {
-		c.Helper()
-		runs := runsOf(id)
-		for _, r := range runs {
-			if r.State != "canceled" || r.Reason != reason {
-				c.Errorf("after a cancel %s, run %v is %s", reason, r.ID, r.Verdict())
-			}
-		}
-		if len(runs) == 0 {
-			c.Errorf("no run is listed for %s", id)
-		}
-	}
-	first := queue("first")
-	c.awaitBegun(1)
-	single := queue("single")
-	batch := c.queue(from, numbered("batch", 3), append(way, "gate")...)
-	if got := strings.Fields(c.node(from, with("runs", "--state", "queued", "-o", "name")...)); len(got) != 4 || !slices.Contains(got, single) {
-		c.Errorf("these runs are queued: %v, want %s and three more", got, single)
-	}
-	c.node(from, with("cancel", single, "--reason", "by id")...)
-	wantCanceled(single, "by id")
-	c.node(from, with("cancel", batch, "--reason", "by batch")...)
-	wantCanceled(batch, "by batch")
-
-	batch = c.queue(from, numbered("owner", 3), append(way, "gate")...)
-	owner, _, _ := strings.Cut(runsOf(first)[0].By, "/")
-	c.node(from, with("cancel", "--by", owner, "--reason", "by owner")...)
-	wantCanceled(batch, "by owner")
-
-	queue("second")
-	c.awaitBegun(2)
-	batch = c.queue(from, []string{"third"}, append(way, "gate")...)
-	attach, wait := c.startCommand(from, with("attach", queue("last"))...), c.startCommand(from, with("wait", batch)...)
-	c.node(from, with("runs")...) // Those two are likely to wait by the end of this.
-	c.write("go", "")
-	if code := attach.wait(); code != 0 || !slices.Contains(attach.printed(), "result of last") {
-		c.Errorf("node attach exits with %d: %q", code, attach.printed())
-	}
-	if code := wait.wait(); code != 0 {
-		c.Errorf("node wait exits with %d: %q", code, wait.printed())
-	}
-	c.wantOnce([]string{"first", "second", "third", "last"})
 }
