@@ -19,9 +19,9 @@
 //
 // # Upgrades
 //
-// A program that embeds a server is a server. It shares a cluster only with servers of its own release of Tandem, the
-// one before, or the one after. So build it with each release in turn, and update all copies before the next. A program
-// that only joins a cluster, as with package service, may stay at its release.
+// A program that embeds a server is a server. Its copies can be replaced one by one, unless a release of Tandem raises
+// the number of its protocol. The changelog then says so, and all copies must stop before the first new one starts.
+// Programs that only join the cluster, as with package service, must then be rebuilt, too.
 package server
 
 import (
