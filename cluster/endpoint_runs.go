@@ -101,7 +101,7 @@ func (e Endpoint) WithDefaults(o RunOptions) Endpoint {
 // minutes after none declares it. Spawning the actor fails with [ErrMisuse] if s is invalid, if the endpoint has two
 // schedules, or if the actor is an entity. If no server answers, the node logs that, and keeps trying.
 //
-// A typo that an earlier release has accepted, as in "0 9, 17 * * *", does not keep the actor from starting. The node logs
+// A typo that a stored schedule may have, as in "0 9, 17 * * *", does not keep the actor from starting. The node logs
 // it, if need be to the default logger. The servers refuse the schedule unless they already have it with that expression.
 func (e Endpoint) WithSchedule(s Schedule) Endpoint {
 	return e.withPolicy(func(p *goworker.Policy) error {

@@ -153,6 +153,7 @@ func (s *stranger) send(to *cluster.Node, msgs ...*actorcontext.Message) {
 func opening(p *cluster.Portal, caller identity.ActorID, endpoint string) *actorcontext.Message {
 	return &actorcontext.Message{
 		Kind: actorcontext.Open, Context: identity.New(), Target: p.ID().UUID, Caller: caller, Endpoint: endpoint, Payload: []byte{0},
+		Seq: uint64(time.Now().UnixMilli()),
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 //	cancel(cluster.Kill(errors.New("it is stuck")))
 //
 // The cancels that follow from it are kills, too. A kill also reaches a context that another party has
-// canceled before and that is cleaning up; the first canceller stays. Nodes of earlier releases take a
-// kill for a cancel. A kill does not hurry the end of an actor in a process of its own.
+// canceled before and that is cleaning up; the first canceller stays. A kill does not hurry the end
+// of an actor in a process of its own.
 func Kill(cause error) error { return driver.Kill(cause) }
 
 // Killed returns a channel that is closed when the endpoint that runs in ctx is canceled by a [Kill].

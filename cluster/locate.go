@@ -29,6 +29,8 @@ type Target = journal.Target
 //	ID      string          // The text that was given.
 //	Matches []string        // What may be meant, for people.
 //	IDs     []identity.UUID // The whole id of each match.
+//
+// Its method Error lists up to four of the matches.
 type AmbiguousError = journal.AmbiguousError
 
 // CancelID cancels what has that id, wherever it runs, because of cause, which may be nil: a context, an

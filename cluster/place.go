@@ -107,7 +107,7 @@ func (nu *Nursery) onBest(ctx context.Context, fitting []candidate, name string,
 		return err
 	}
 	if !n.engine.Links.HasExited(node.UUID) {
-		left.Fence = shutdown.Clamp(cmp.Or(host.Lease, n.lease())) + max(needs, n.cfg.CancelGrace)
+		left.Fence = shutdown.Clamp(host.Lease) + max(needs, n.cfg.CancelGrace)
 	}
 	return left
 }
@@ -212,9 +212,6 @@ func (nu *Nursery) on(ctx context.Context, host *Portal, name string, kind Kind,
 		}
 		return nil
 	})
-	if bad, ok := errors.AsType[*BadMessage](err); ok && kind.arg != nil && bad.Endpoint == string(ordering) {
-		err = fmt.Errorf("node %v is of an earlier release, whose kinds take no argument: %w", host.id.Node, err)
-	}
 	return needs, err
 }
 

@@ -188,9 +188,6 @@ func (b *bulk) queueTogether(ctx context.Context, first int) (queued int, isWhol
 	} else {
 		b.most = max(b.most/2, 2)
 	}
-	if a.Failure != nil && a.Failure.Kind == runapi.Misuse { // The node with the backend is of an earlier release.
-		b.most = 1
-	}
 	return queued, isWhole
 }
 

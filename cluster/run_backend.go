@@ -106,7 +106,7 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 	if err != nil {
 		return runapi.Outage(false, "no registrar answers: %v", err)
 	}
-	a := runapi.Outage(false, "no node takes the requests of Go programs about runs: start a server with tandem server, or upgrade the servers")
+	a := runapi.Outage(false, "no node takes the requests of Go programs about runs: start a server with tandem server")
 	for _, node := range nodes {
 		p := n.Internal(door.Key{}).Service(node, backendService)
 		if r.Op == runapi.Call {
@@ -124,7 +124,7 @@ func (n nodeBackend) tryElsewhere(ctx context.Context, r runapi.Request) runapi.
 		if errors.As(err, new(*BadMessage)) {
 			return runapi.Fail(runapi.Misuse, "the node %v cannot take this request: %v", node, err)
 		}
-		if p.Refused(err, ErrNotFound) { // It is of an earlier release.
+		if p.Refused(err, ErrNotFound) { // It keeps runs, but offers no backend.
 			continue
 		}
 		isRefused := p.Refused(err, ErrUnreachable) || p.Refused(err, ErrBusy) || p.Refused(err, ErrDraining)

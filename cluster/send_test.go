@@ -287,7 +287,7 @@ func TestSend_copiesValuesOfAnySize(t *testing.T) {
 	})
 }
 
-// Such endpoints refuse batches as nodes of earlier releases do.
+// Such endpoints refuse batches.
 func TestSend_reachesEndpointsThatReadJSON(t *testing.T) {
 	t.Parallel()
 	withCallers(t, func(w *world, host, caller *cluster.Node) {

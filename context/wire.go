@@ -30,9 +30,8 @@ const (
 	maxBaggage = 8 << 10
 )
 
-// A frame that opens a context has one text for baggage. Programs of earlier releases cannot skip a new field of a frame,
-// so four later values share that text. Each begins with a control character, which makes it an invalid member of W3C
-// baggage, and those programs skip such members. The order is fixed, and every part is optional:
+// A frame that opens a context has one text for baggage. Four other values share that text. Each begins with a control
+// character, which no valid member of W3C baggage has. The order is fixed, and every part is optional:
 //
 //	\x03 TRACESTATE ,   the tracestate of W3C Trace Context, with \x03 in place of each of its commas
 //	BAGGAGE             the real members

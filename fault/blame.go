@@ -8,14 +8,10 @@ type blaming interface {
 	BlamesCaller()
 }
 
-const (
-	// blameLabel marks such an error on the wire. Its Type may be that of the error that it wraps.
-	blameLabel = "tandem.bad_request"
-	// earlierBlameType is all that shows it in the error of a node of release 0.6.0.
-	earlierBlameType = "*worker.badRequest"
-)
+// blameLabel marks such an error on the wire. Its Type may be that of the error that it wraps.
+const blameLabel = "tandem.bad_request"
 
 // IsBadRequest reports whether the source of e is a Go actor that has returned worker.BadRequest.
 func IsBadRequest(e *RemoteError) bool {
-	return e.Type == earlierBlameType || slices.ContainsFunc(e.marks, func(m mark) bool { return m.Label == blameLabel })
+	return slices.ContainsFunc(e.marks, func(m mark) bool { return m.Label == blameLabel })
 }

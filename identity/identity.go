@@ -144,8 +144,8 @@ func CheckName(name string) error {
 }
 
 // CheckNewName returns a [*NameError] unless a name that is being assigned passes [CheckName]. Such a name also needs a
-// visible character. CheckName does not require one, so that actors with such names on older nodes can still be found
-// and canceled.
+// visible character. CheckName does not require one, so that stored runs and schedules with such names can still be
+// found and canceled.
 func CheckNewName(name string) error {
 	if err := CheckName(name); err != nil {
 		return err

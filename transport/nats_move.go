@@ -183,7 +183,7 @@ func (m *mover) sendEvidence(ctx context.Context, left, to brokerAddr) {
 }
 
 // ask returns the answer of the server with the broker id, or "". It asks only while bus is connected to that broker,
-// because one of release 0.5.0 would deny the subject, and so make the bus unready.
+// because an answer by way of another one would say nothing about the connection to it.
 func (m *mover) ask(ctx context.Context, bus *NATS, id, question string) string {
 	if id == "" || id != bus.conn.Load().ConnectedServerId() {
 		return ""

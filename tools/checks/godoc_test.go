@@ -2,6 +2,7 @@ package checks
 
 import (
 	"fmt"
+	"go/doc"
 	"go/importer"
 	"go/token"
 	"go/types"
@@ -11,16 +12,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode"
 )
 
 // go doc and pkg.go.dev show a method or a field only in the package that declares it, and follow no alias. So users
-// cannot read those that an internal package declares, or that belong to an unexported type behind an alias.
+// cannot read those that an internal package declares, or that belong to an unexported type behind an alias. An alias
+// of an internal type must therefore name them all in its own comment.
 func TestAPI_methodsAndFieldsCanBeRead(t *testing.T) {
 	t.Parallel()
-	for _, pkg := range importPackages(t, public) {
+	for dir, pkg := range importPackages(t, public) {
 		for _, name := range pkg.Scope().Names() {
 			typ, ok := pkg.Scope().Lookup(name).(*types.TypeName)
 			if !ok || !typ.Exported() {
+				continue
+			}
+			if typ.IsAlias() && describesMembers(t, dir, typ) {
 				continue
 			}
 			for _, fault := range unreadable(typ.Type()) {
@@ -28,6 +34,17 @@ func TestAPI_methodsAndFieldsCanBeRead(t *testing.T) {
 			}
 		}
 	}
+}
+
+// describesMembers reports whether the comment of alias, in the package dir, names all its exported fields and methods.
+func describesMembers(t *testing.T, dir string, alias *types.TypeName) bool {
+	t.Helper()
+	all := parsePackage(t, dir).Types
+	i := slices.IndexFunc(all, func(d *doc.Type) bool { return d.Name == alias.Name() })
+	words := strings.FieldsFunc(all[i].Doc, func(r rune) bool { return !unicode.IsLetter(r) })
+	return !slices.ContainsFunc(membersOf(types.Unalias(alias.Type())), func(member types.Object) bool {
+		return member.Exported() && !slices.Contains(words, member.Name())
+	})
 }
 
 // importPackages compiles packages of the module, and returns their types by directory.
@@ -71,19 +88,24 @@ func unreadable(typ types.Type) (faults []string) {
 	if named, ok := typ.(*types.Named); ok && (isInternal(named.Obj()) || !named.Obj().Exported()) {
 		return []string{fmt.Sprint("is an alias of ", named)}
 	}
-	members := fieldsOf(typ, nil)
-	for _, receiver := range []types.Type{typ, types.NewPointer(typ)} { // A pointer to an interface has no methods.
-		for method := range types.NewMethodSet(receiver).Methods() {
-			members = append(members, method.Obj())
-		}
-	}
-	for _, member := range members {
+	for _, member := range membersOf(typ) {
 		if member.Exported() && isInternal(member) {
 			faults = append(faults, fmt.Sprintf("has %s from %s", member.Name(), member.Pkg().Path()))
 		}
 	}
 	slices.Sort(faults)
 	return slices.Compact(faults)
+}
+
+// membersOf returns the fields and methods of typ.
+func membersOf(typ types.Type) []types.Object {
+	members := fieldsOf(typ, nil)
+	for _, receiver := range []types.Type{typ, types.NewPointer(typ)} { // A pointer to an interface has no methods.
+		for method := range types.NewMethodSet(receiver).Methods() {
+			members = append(members, method.Obj())
+		}
+	}
+	return members
 }
 
 // fieldsOf appends the fields of a struct to seen, with those of the structs that it embeds.

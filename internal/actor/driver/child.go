@@ -90,7 +90,7 @@ func NewChild(h *Host, l link, o owner, series *observe.Series, e *Endpoint, msg
 func (s *Child) taskContext(msg *actorcontext.Message) {
 	ctx, stop := context.WithCancelCause(context.Background())
 	s.stop = stop
-	if msg.Timeout > 0 && msg.Timeout < never { // Earlier releases send any timeout.
+	if msg.Timeout > 0 && msg.Timeout < never { // The sum below must not overflow.
 		limited, release := context.WithTimeoutCause(ctx, msg.Timeout+s.host.Cfg.Heartbeat, s.expiry())
 		ctx, s.stop = limited, func(cause error) {
 			stop(cause)

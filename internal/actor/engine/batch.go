@@ -19,7 +19,7 @@ import (
 // the name of the endpoint, and then the messages. Its result is a [Progress], which also accompanies an error.
 
 const (
-	// batchEndpoint is the endpoint of a batch. Nodes of earlier releases refuse it with ErrNoEndpoint.
+	// batchEndpoint is the endpoint of a batch.
 	batchEndpoint = "actor:send"
 	// batchTime is how long a batch begins further messages. Its sender then sees progress, and sends the rest again.
 	batchTime = 100 * time.Millisecond
@@ -94,7 +94,7 @@ func (n *Node) batchTarget(msg *actorcontext.Message) (*Actor, *driver.Endpoint,
 	if err != nil {
 		return nil, nil, err
 	}
-	if !e.TakesBatches { // The same refusal as that of earlier releases.
+	if !e.TakesBatches { // The sender then makes a call for each message.
 		return nil, nil, a.lacks(batchEndpoint)
 	}
 	run := func(ctx context.Context, caller driver.Peer, arg []byte) (result []byte, err error) {

@@ -60,7 +60,7 @@ func (d *declarer) add(ctx context.Context, a *Actor) error {
 	}
 	for _, s := range a.schedules() {
 		if typo := cron.Typo(s.Cron); typo != nil {
-			// The actor still starts, because an earlier release has started it with this expression.
+			// The actor still starts, because the servers may have stored the schedule with this expression.
 			log.Warn("schedule has a typo", slog.String("schedule", s.Actor+"/"+s.Endpoint), slog.String("reason", typo.Error()))
 		}
 	}

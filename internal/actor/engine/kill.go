@@ -73,8 +73,6 @@ const (
 	errEnded endedError = "it has ended already"
 	// ErrEnding says that the target was canceled before and has not ended yet.
 	ErrEnding endedError = "it has been canceled already, and is still ending"
-	// ErrUnknown is the answer of a node that does not look for contexts, as those of release 0.1.
-	ErrUnknown endedError = "its node does not know it: it has ended already, or the node is of an earlier release, which can cancel only whole actors"
 )
 
 func (e endedError) Error() string { return string(e) }
@@ -133,8 +131,8 @@ const (
 )
 
 // AwaitEnd waits until a target that has been canceled has ended, or ctx is done. It asks by
-// repeating the cancel, which changes nothing, so the other node keeps no state for it. Nodes of earlier
-// releases answer that the target has ended, and so does every node about a whole actor.
+// repeating the cancel, which changes nothing, so the other node keeps no state for it. Of a whole actor, a node
+// answers at once that it has ended.
 func (n *Node) AwaitEnd(ctx context.Context, target journal.Target) error {
 	me := n.Canceller(ctx, n.Self(ctx))
 	for pause := firstPoll; ; pause = min(2*pause, maxPoll) {
@@ -188,8 +186,6 @@ func (l *Link) killAnswered(msg *actorcontext.Message) bool {
 	switch {
 	case msg.Seq != 0:
 		return l.resolveRequest(msg.Context, nil)
-	case len(msg.Payload) == 0:
-		return l.resolveRequest(msg.Context, ErrUnknown)
 	case slices.Equal(msg.Payload, stillEnding):
 		return l.resolveRequest(msg.Context, ErrEnding)
 	case slices.Equal(msg.Payload, isOfTopic):
@@ -198,11 +194,10 @@ func (l *Link) killAnswered(msg *actorcontext.Message) bool {
 	return l.resolveRequest(msg.Context, errEnded)
 }
 
-// Payloads of a Killed that has canceled nothing. Earlier releases send none, or only the first.
+// Payloads of a Killed that has canceled nothing. It has none if the node has found nothing to cancel.
 var (
-	nothingFound = []byte{1} // The node has neither an actor nor a context to cancel.
-	stillEnding  = []byte{2} // The target was canceled before, and has not ended yet.
-	isOfTopic    = []byte{3} // The target is the entry of a topic.
+	stillEnding = []byte{2} // The target was canceled before, and has not ended yet.
+	isOfTopic   = []byte{3} // The target is the entry of a topic.
 )
 
 // maxKills limits concurrent Kill requests. Further ones are dropped without a reply.
@@ -240,7 +235,7 @@ func (n *Node) handleKill(from identity.UUID, msg *actorcontext.Message) {
 		case errors.Is(err, topicEntryError{}):
 			reply.Seq, reply.Payload = 0, isOfTopic
 		case err != nil:
-			reply.Seq, reply.Payload = 0, nothingFound
+			reply.Seq = 0
 		}
 		n.Links.SendControl(from, &reply)
 	})

@@ -38,9 +38,6 @@ func (c *peerClock) isLate(now time.Time, msg *actorcontext.Message, limit time.
 	arrived := now.UnixMilli()
 	sent := int64(min(msg.Seq, 1<<50))
 	most := limit.Milliseconds()
-	if sent == 0 { // Earlier releases send no time, but an ID begins with one.
-		sent = min(identity.Born(msg.Context).UnixMilli(), arrived)
-	}
 	if arrived-sent < c.skew-most { // It would have arrived before it was sent, so skew is wrong.
 		c.skew = unknownSkew
 	}
@@ -97,7 +94,7 @@ func (t *LinkTable) confirm(ctx context.Context, l *Link, s *driver.Child) error
 const roundTripSeq = 2
 
 // roundTrip sends a request to the peer and reports whether it was answered. The request is a Cancel of a
-// context that does not exist, which nodes of all releases acknowledge with its ID (rule R6). A Ping would not
+// context that does not exist, which the peer acknowledges with its ID (rule R6). A Ping would not
 // do, because a Pong could be the answer to an earlier one.
 func (t *LinkTable) roundTrip(ctx context.Context, l *Link) bool {
 	msg, answer := actorcontext.Message{Kind: actorcontext.Cancel, Context: identity.New(), Seq: roundTripSeq}, make(chan error, 1)

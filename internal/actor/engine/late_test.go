@@ -5,7 +5,6 @@ import (
 	"time"
 
 	actorcontext "github.com/tandem-actors/tandem/context"
-	"github.com/tandem-actors/tandem/identity"
 )
 
 // Whatever the peer's clock says, a delayed opening is late. After one round trip, prompt ones are not.
@@ -30,14 +29,5 @@ func TestPeerClock_needsNoCommonTime(t *testing.T) {
 		if !isLate(5 * time.Second) {
 			t.Errorf("%v ahead: a second delay goes unnoticed", ahead)
 		}
-	}
-}
-
-// Earlier releases send no time. Then that of the context's id counts.
-func TestPeerClock_earlierReleases(t *testing.T) {
-	msg := &actorcontext.Message{Context: identity.New()}
-	sent := identity.Born(msg.Context)
-	if new(peerClock).isLate(sent, msg, time.Second) || !new(peerClock).isLate(sent.Add(2*time.Second), msg, time.Second) {
-		t.Error("the time of the id does not decide")
 	}
 }

@@ -18,8 +18,7 @@ import (
 )
 
 // A node waits for an actor of another node by calling [observe.WaitEndpoint] on it. That node gives the call to its
-// monitor instead of the actor, so it is no task of the actor. The result is the encoded reason. A node of an earlier
-// release refuses the call, which at least shows whether the actor is still there.
+// monitor instead of the actor, so it is no task of the actor. The result is the encoded reason.
 
 // A node remembers at most maxEnds ends of actors, each for endMemory.
 const (
@@ -205,10 +204,7 @@ func (n *Node) Wait(ctx context.Context, id identity.ActorID) error {
 		switch {
 		case err == nil:
 			return shutdown.Join(n.Unmarshal(box, id))
-		case IsRefusal(err, fault.ErrNotFound, id):
-			return fmt.Errorf("%w: %v has ended; its node is of an earlier release, which does not say why", fault.ErrNotFound, id)
-		// The node is of an earlier release and still has the actor, or it is about to leave.
-		case IsRefusal(err, fault.ErrNoEndpoint, id), IsRefusal(err, fault.ErrDraining, id), isRemoteClose(err):
+		case IsRefusal(err, fault.ErrDraining, id), isRemoteClose(err): // The node is about to leave.
 			if sleep.For(ctx, n.Cfg.Heartbeat) != nil {
 				return context.Cause(ctx)
 			}

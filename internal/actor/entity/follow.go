@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/fault"
@@ -76,7 +75,7 @@ func (r *Router) Follow(ctx context.Context, route *Route, endpoint string, try 
 type OnCordonKey struct{}
 
 func reportCordon(ctx context.Context, obstacle error) {
-	if f, ok := ctx.Value(OnCordonKey{}).(func()); ok && obstacle != nil && strings.HasSuffix(obstacle.Error(), isCordoned) {
+	if f, ok := ctx.Value(OnCordonKey{}).(func()); ok && errors.As(obstacle, new(cordonError)) {
 		f()
 	}
 }

@@ -25,8 +25,8 @@ import (
 // Limit (go): Entities on a node: {}. Further ones start on other nodes, or their calls wait.
 const maxEntities = 1_000_000
 
-// isCordoned ends the reason of a cordoned host. Routers of release 0.5.0 would not ask another host after a new verdict.
-const isCordoned = " is cordoned"
+// errCordoned ends the reason why a cordoned host starts no entity.
+var errCordoned = errors.New("is cordoned")
 
 // A request asks a host for the actor of an entity.
 type request struct {
@@ -45,6 +45,18 @@ type answer struct {
 	Failure []byte           `cbor:"5,keyasint,omitempty"`
 
 	IsPromising bool `cbor:"6,keyasint,omitempty"` // The host cannot start it now, but seems to have a wanted endpoint.
+	IsCordoned  bool `cbor:"7,keyasint,omitempty"` // That is why the host is unable.
+}
+
+// A cordonError is the obstacle of a host that is cordoned.
+type cordonError struct{ error }
+
+// obstacle returns why the host has not started the entity.
+func (a *answer) obstacle() error {
+	if a.IsCordoned {
+		return cordonError{errors.New(a.Why)}
+	}
+	return errors.New(a.Why)
 }
 
 // A verdict says what a router does with an answer. The numbers are a part of the protocol.
@@ -148,7 +160,7 @@ func (h *Host) provide(ctx context.Context, caller identity.ActorID, r *Route, w
 			return h.unfitFor(wants), nil
 		}
 		if e, isNew, err = h.add(k, r, wants, isNeeded); err != nil {
-			return answer{Verdict: unable, Why: err.Error()}, nil
+			return answer{Verdict: unable, Why: err.Error(), IsCordoned: errors.Is(err, errCordoned)}, nil
 		}
 	}
 	s := e.start.Load()
@@ -208,7 +220,7 @@ func (h *Host) add(k *hosted, r *Route, wants []string, isNeeded bool) (_ *entit
 	case h.refusesStarts(isNeeded) || h.kinds[k.Name] != k:
 		return nil, false, fmt.Errorf("node %v drains", h.node.ID)
 	case h.node.IsCordoned.Load() && !isNeeded:
-		return nil, false, fmt.Errorf("the machine of node %v"+isCordoned, h.node.ID)
+		return nil, false, fmt.Errorf("the machine of node %v %w", h.node.ID, errCordoned)
 	case len(h.entities) >= maxEntities:
 		return nil, false, fmt.Errorf("node %v has %d entities", h.node.ID, len(h.entities))
 	}

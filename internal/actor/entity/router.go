@@ -244,7 +244,7 @@ func (s *search) askHosts(ctx context.Context, hosts []identity.ActorID) (id ide
 		case a.Verdict == unfit:
 			hasUnfit, passed = true, append(passed, host.Node)
 		case a.Verdict == unable:
-			obstacle = errors.New(a.Why)
+			obstacle = a.obstacle()
 			passed = append(passed, host.Node)
 		default:
 			if id, err = s.use(ctx, a); err != errRefused { //nolint:errorlint // It is never wrapped.

@@ -99,8 +99,6 @@
 //
 // While the database is down, nobody votes. So all terms end with their lease, and new ones begin when it is back.
 //
-// Nodes of earlier releases follow neither rules 9 and 10, nor the members of a group.
-//
 // # Inside
 //
 // voter.go and holder.go are the two sides, as pure state machines; peer.go is the holder's conversation with one

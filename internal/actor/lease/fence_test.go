@@ -59,7 +59,7 @@ func TestRule8_aWrongTimeEndsWithItsCorrection(t *testing.T) {
 	b := newBench(t, "a", "b", "c")
 	c := b.start("c", 3, time.Hour)
 	b.pass(startWait)
-	if against, ok := b.ask("c", b.moment(c).micros(), ""); !ok { // As a node of an earlier release would.
+	if against, ok := b.ask("c", b.moment(c).micros(), ""); !ok { // As a node that ignored the limit would.
 		t.Fatal(against)
 	}
 	c.wrong = 0

@@ -56,12 +56,11 @@ func (p *peer) accepts(q *peer) bool {
 
 // regroup notes what the answer a says about the group of p.
 func (h *holder) regroup(p *peer, a *answer) {
-	size := cmp.Or(a.Size, a.Voters)
-	if p.voters == a.Voters && p.size == size && slices.Equal(p.members, a.Members) {
+	if p.voters == a.Voters && p.size == a.Size && slices.Equal(p.members, a.Members) {
 		return
 	}
 	h.extendAll()
 	p.voters = a.Voters
-	p.size = size
+	p.size = a.Size
 	p.members = a.Members
 }

@@ -67,7 +67,7 @@ type drop struct {
 // An answer goes from a voter to a node. Without a Seq, it introduces the voter, or says that a name is free.
 type answer struct {
 	Voter   string        `cbor:"1,keyasint"`
-	Voters  int           `cbor:"2,keyasint,omitempty"` // How many are configured or alive; zero if it was not told. Earlier releases send no Size.
+	Voters  int           `cbor:"2,keyasint,omitempty"` // How many are configured or alive; zero if it was not told.
 	Problem string        `cbor:"3,keyasint,omitempty"` // Why this registrar grants no new names.
 	Seq     uint64        `cbor:"4,keyasint,omitempty"`
 	Epoch   uint64        `cbor:"5,keyasint,omitempty"` // If not the request's, the grant is new and empty.

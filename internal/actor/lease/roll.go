@@ -132,7 +132,7 @@ func (r *roll) problems(now time.Duration, g *group) (problems []error) {
 		switch {
 		case r.asked-a.at >= rollTimeout:
 			problems = append(problems, finding.About(finding.NoVote, name).Errorf(
-				"registrar %s does not vote: its NATS is not linked, or its release is too old; link or update it", name))
+				"registrar %s does not vote: its NATS is not linked; link it", name))
 		case a.problem != "":
 			add("%s", a.problem)
 		case countsDiffer && a.at-g.steady >= rollTimeout: // They may differ for a moment after the group has changed.

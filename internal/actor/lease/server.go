@@ -17,10 +17,10 @@ import (
 // tickInterval is how often a voter looks at the other registrars, and for expired grants.
 const tickInterval = 250 * time.Millisecond
 
-// searchSubject is where nodes look for voters. Brokers of all releases let nodes publish there.
+// searchSubject is where nodes look for voters. Brokers let nodes publish there.
 func searchSubject(realm string) string { return namespace.Of(realm) + "api.lease" }
 
-// requestSubject is where a node sends its requests. Brokers of all releases let it publish there, and with keys no
+// requestSubject is where a node sends its requests. Brokers let it publish there, and with keys no
 // other node. The registry has the subjects with a registrar's UUID in place of "lease".
 func requestSubject(realm, node string) string { return namespace.Of(realm) + "reg.in.lease." + node }
 

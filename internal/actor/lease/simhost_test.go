@@ -219,10 +219,6 @@ func (s *sharedSimulation) request(n *simNode, r request) {
 			slices.SortStableFunc(letters, func(a, b letter) int { return cmp.Compare(a.Free, b.Free) })
 			for _, l := range letters {
 				to := s.nodes[l.to[0]-1]
-				if to == s.nodes[0] { // It acts as a node of an earlier release, which knows neither limits nor groups.
-					l.Size, l.Members = 0, nil
-					l.Limit = maxFence
-				}
 				s.send(&c.machine, &to.machine, func() { s.step(to, func(now time.Duration) { to.receive(now, &l.answer) }) })
 			}
 		})

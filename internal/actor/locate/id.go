@@ -146,9 +146,6 @@ func (c *cancellation) round(ctx context.Context) (more, unanswered bool, err er
 			c.canceled = append(c.canceled, t)
 		case errors.Is(failure, engine.ErrEnding):
 			c.ending = append(c.ending, t)
-		// This error has more detail than an unknownID.
-		case errors.Is(failure, engine.ErrUnknown) && len(found.Targets) == 1:
-			err = failure
 		case errors.Is(failure, fault.ErrNotFound): // It has just ended. A request may have become a run.
 			more = more || t.IsRequest()
 		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):

@@ -24,10 +24,6 @@ func (l Client) LocateOwner(ctx context.Context, owner string) (journal.Located,
 	found, err := ask(ctx, l.Engine.Cfg.LinkTimeout, func(ctx context.Context) (journal.Located, error) {
 		return journal.LocateOwned(ctx, l.Bus, l.Realm, owner)
 	})
-	// Registrars of earlier releases do not serve this request, which looks the same as having no registrar.
-	if ctx.Err() == nil && errors.Is(err, fault.ErrUnreachable) {
-		err = fmt.Errorf("no registrar answers that knows owners: %w", fault.ErrUnreachable)
-	}
 	if err != nil {
 		return found, fmt.Errorf("find the work of %q: %w", owner, err)
 	}
@@ -123,8 +119,6 @@ func (c *ownerCancellation) cancel(ctx context.Context, found journal.Located) (
 		switch {
 		case failure == nil, errors.Is(failure, engine.ErrEnding):
 			c.notified, c.seen[t] = append(c.notified, t), true
-		case errors.Is(failure, engine.ErrUnknown): // Its node cannot cancel contexts, so it may still run.
-			uncertainty = failure.Error()
 		case errors.Is(failure, fault.ErrUnreachable), errors.As(failure, new(*fault.TooSlow)):
 			uncertainty = noAnswer(t.Actor.Node)
 		case !errors.Is(failure, fault.ErrNotFound): // Work that has just ended needs no cancel.

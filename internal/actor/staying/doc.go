@@ -13,8 +13,6 @@
 //  5. The signals of one stop may come seconds apart. So while nodes are stopping, a server whose end would take the
 //     majority from others lingers for a moment, even if nobody needs it yet. Of one or two servers, each restart
 //     does that, so they do not linger.
-//
-// Nodes and servers of release 0.6.0 neither tell nor answer.
 package staying
 
 import (
@@ -39,7 +37,7 @@ type notice struct {
 	Left time.Duration `cbor:"1,keyasint"` // How long it may still need them. Zero ends the need.
 }
 
-// noticeSubject is where a node sends its notices. Brokers of all releases let it publish there, and with keys no other node.
+// noticeSubject is where a node sends its notices. Brokers let it publish there, and with keys no other node.
 func noticeSubject(realm, node string) string { return namespace.Of(realm) + "reg.in.stopping." + node }
 
 // rollSubject is where a server asks which others run on. Nodes can neither publish nor subscribe there.

@@ -115,7 +115,7 @@ func (h *Hub) EntryName(id identity.UUID) string {
 func (h *Hub) Serve(ctx context.Context, s *driver.Child, arg []byte) error {
 	const size = len(identity.UUID{})
 	const head = 1 + 2*size
-	// The gateways of earlier releases let clients open this endpoint, but not in the name of a node.
+	// Only a node may open this endpoint, and not an actor or a client for which it acts.
 	if len(arg) > head && s.Peer().UUID == s.Peer().Node.UUID {
 		target, id := identity.UUID(arg[1:]), identity.UUID(arg[1+size:])
 		name := string(arg[head:])

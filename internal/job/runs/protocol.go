@@ -106,8 +106,6 @@ type View struct {
 type Attachment struct {
 	ID   identity.UUID
 	View View
-	// The reader answers each announcement with a message; see [Large]. Only readers before release 0.4 do not.
-	Paced bool `cbor:",omitempty"`
 	// IsRun says that ID names a run, although it looks like the id of a log; see [queue.MayBeLogID].
 	IsRun bool `cbor:",omitempty"`
 	// IsOver says that the reader has seen the stored end, which the node may not know to be final yet.

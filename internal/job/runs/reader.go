@@ -130,9 +130,9 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 			abort(context.Cause(ctx))
 		}
 	})()
-	// A full buffer makes the manager wait. Paced asks it to announce large messages.
+	// A full buffer makes the manager wait.
 	manager := a.Node.Internal(door.Key{}).Service(node, Service).WithBuffer(cluster.Buffer{Size: Window, Overrun: cluster.OverrunBlocks})
-	request.ID, request.Paced = run.ID, true
+	request.ID = run.ID
 	began := false
 	read := func(_ context.Context, s *attached, now journal.Run) error {
 		opened() // From now on, a done ctx ends the stream instead of canceling the context.

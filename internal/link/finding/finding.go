@@ -50,7 +50,6 @@ const (
 const (
 	MassFailure Code = "mass-failure"
 	NoNATS      Code = "no-nats"
-	OldNode     Code = "old-node"
 	SilentNode  Code = "silent-node"
 )
 

@@ -23,14 +23,3 @@ func TestIn_blamesTheDiskOnlyWithoutABetterCode(t *testing.T) {
 		}
 	}
 }
-
-func TestParse_givesACodeOnlyToAKnownText(t *testing.T) {
-	t.Parallel()
-	if got := parse("registrar b at 192.0.2.1:7946 answers neither probe"); got.Code != Down || got.Host != "192.0.2.1" {
-		t.Errorf("a registrar that is down: %+v", got)
-	}
-	const unknown = "something else is wrong"
-	if got := parse(unknown); got.Code != "" || got.Text != unknown {
-		t.Errorf("an unknown text: %+v", got)
-	}
-}

@@ -2,7 +2,7 @@ package daemon
 
 import (
 	"context"
-	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,10 +35,11 @@ func TestReach_namesANodeWithoutNATS(t *testing.T) {
 	defer c.Close()
 	testkit.Eventually(t, "the node is named", func() bool {
 		r, _ := c.Reach(t.Context())
-		if want := finding.OfEarlier(r.Problems...); !reflect.DeepEqual(r.Findings, want) {
-			t.Errorf("the findings are %+v, want %+v", r.Findings, want)
+		if !slices.Equal(finding.Texts(r.Findings), r.Problems) {
+			t.Fatalf("the findings are %+v, want one for each of %q", r.Findings, r.Problems)
 		}
-		return len(r.Problems) == 1 && strings.HasPrefix(r.Problems[0], "node deaf on 127.0.0.1 runs, but does not reach NATS")
+		isNamed := len(r.Findings) == 1 && r.Findings[0].Code == finding.NoNATS && r.Findings[0].Subject == "node deaf on 127.0.0.1"
+		return isNamed && strings.HasPrefix(r.Problems[0], "node deaf on 127.0.0.1 runs, but does not reach NATS")
 	})
 	bus, err := transport.Dial(testkit.Soon(t), transport.DialConfig{URL: ready[1].NATSURL})
 	if err != nil {

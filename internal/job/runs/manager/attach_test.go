@@ -18,7 +18,7 @@ func TestAttach_refusesAnUnknownRun(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		type reader = cluster.Parent[cluster.None, runs.Update, cluster.None]
 		leave := func(context.Context, *reader, journal.Run) error { return nil }
-		_, err := runs.AttachRun.Open(w.Context(), w.service(), runs.Attachment{ID: identity.New(), Paced: true}, leave)
+		_, err := runs.AttachRun.Open(w.Context(), w.service(), runs.Attachment{ID: identity.New()}, leave)
 		if err == nil || !strings.Contains(err.Error(), "no run has the id") {
 			w.Errorf("got %v, want a refusal", err)
 		}

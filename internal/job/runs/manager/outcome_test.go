@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -250,14 +252,16 @@ func TestOutcome_R19_saysWhatTheWorkHasMadeOfItsEnd(t *testing.T) {
 			t.Errorf("after %v was abandoned, the reason is %q", slow, reason)
 		}
 	}
-	const badRequest = "*worker.badRequest" // As nodes of earlier releases send it.
+	badRequestOf := func(source identity.ActorID) error {
+		return must.Get(fault.Unmarshal(fault.Marshal(worker.BadRequest(errors.New("no such size")), source)))
+	}
 	for name, c := range map[string]struct {
 		answer
 		want bool
 	}{
 		"mismatch":                   {answer{Facts: attempt.Facts{IsMismatch: true}, err: own}, true},
-		"bad request":                {answer{err: &cluster.RemoteError{Source: shop, Type: badRequest}}, true},
-		"bad request of the handler": {answer{err: &cluster.RemoteError{Source: bank, Type: badRequest}}, false},
+		"bad request":                {answer{err: badRequestOf(shop)}, true},
+		"bad request of the handler": {answer{err: badRequestOf(bank)}, false},
 	} {
 		if got := endOf(c.answer, nil).IsRejected; got != c.want {
 			t.Errorf("a %s counts as a rejection: %t", name, got)

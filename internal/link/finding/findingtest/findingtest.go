@@ -1,25 +1,25 @@
-// Package findingtest checks the code that produces findings. It can go together with [finding.OfEarlier].
+// Package findingtest checks the code that produces findings.
 package findingtest
 
 import (
-	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/internal/link/finding"
 )
 
-// Check fails the test unless err, which may be nil, carries the findings that its text alone gives. These must include
-// the codes in want.
+// Check fails the test unless err, which may be nil, carries findings with the codes in want, and unless their fields
+// agree with their texts.
 func Check(t testing.TB, err error, want ...finding.Code) {
 	t.Helper()
-	var read []finding.Finding
-	if err != nil {
-		read = finding.OfEarlier(err.Error())
-	}
 	carried := finding.Of(err)
-	if !reflect.DeepEqual(carried, read) {
-		t.Errorf("the error carries\n%+v\nbut its text gives\n%+v", carried, read)
+	for _, f := range carried {
+		for _, part := range slices.Concat(f.Registrars, []string{f.Subject, f.Host, f.Cause, f.Restart, f.IfGone}) {
+			if !strings.Contains(f.Text, part) {
+				t.Errorf("the text of %+v lacks %q", f, part)
+			}
+		}
 	}
 	for _, code := range want {
 		if !slices.ContainsFunc(carried, func(f finding.Finding) bool { return f.Code == code }) {
