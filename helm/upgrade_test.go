@@ -13,7 +13,7 @@ import (
 )
 
 // protocol is the number that the chart records in the StatefulSet of the registrars.
-const protocol = "2"
+const protocol = "5"
 
 // runningRegistrars returns a StatefulSet with that protocol number and so many pods. spec has the fields that say how it keeps its
 // queue.

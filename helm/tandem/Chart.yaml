@@ -11,5 +11,5 @@ sources:
 keywords: [actors, cluster, nats, cancellation, opentelemetry]
 annotations:
   # The number of the protocol between Tandem's processes, and the first release that has it.
-  tandem-protocol: "2"
+  tandem-protocol: "5"
   tandem-protocol-since: "0.8.0"

@@ -867,7 +867,7 @@ metadata:
   name: tandem-registrar
   annotations:
     owner: media
-    tandem-protocol: "2"
+    tandem-protocol: "5"
   labels:
     helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"

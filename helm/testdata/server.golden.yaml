@@ -475,7 +475,7 @@ kind: StatefulSet
 metadata:
   name: tandem-registrar
   annotations:
-    tandem-protocol: "2"
+    tandem-protocol: "5"
   labels:
     helm.sh/chart: tandem-0.8.0
     app.kubernetes.io/name: "tandem"
