@@ -26,7 +26,7 @@ func (g *Gateway) listQueues(ctx context.Context, _ *struct{}) (*output[api.Queu
 	}
 	switch status, err := queue.ClientOf(n.Internal(door.Key{}).Journal()).Status(ctx); {
 	case errors.Is(err, queue.ErrNoQueue):
-		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err).WithHint("start a server, which has a queue")
+		return nil, web.Problemf(http.StatusNotImplemented, "no-queue", "%v", err).WithHint("start a server, which has a queue")
 	case err != nil:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "%v", err).WithRetry(2).WithHint("ask an operator to run tandem check")
 	default:

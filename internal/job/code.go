@@ -22,10 +22,9 @@ type Code string
 const (
 	CodeActorNotFound    Code = "actor-not-found"
 	CodeEndpointNotFound Code = "endpoint-not-found"
-	CodeUnreachable      Code = "unreachable"    // No registrar answers, or the node of the actor does not.
-	CodeNoQueue          Code = "no-queue"       // No node can keep the run.
-	CodeOldRegistrars    Code = "old-registrars" // The request needs the queue of the registrars, and one is of an earlier release.
-	CodeNoDispatcher     Code = "no-dispatcher"  // No registrar serves the queue just now.
+	CodeUnreachable      Code = "unreachable"   // No registrar answers, or the node of the actor does not.
+	CodeNoQueue          Code = "no-queue"      // No node can keep the run, or the cluster has no queue.
+	CodeNoDispatcher     Code = "no-dispatcher" // No registrar serves the queue just now.
 	CodeBusy             Code = "busy"
 	CodeStarting         Code = "starting"
 	CodeDraining         Code = "draining"
@@ -134,9 +133,8 @@ func isLateRefusal(err error) bool {
 // CodeFailed.
 func codeOfRefusal(err error) Code {
 	switch {
-	// Registrars lack a usable queue if one of them is of an earlier release.
 	case errors.Is(err, queue.ErrNoQueue):
-		return CodeOldRegistrars
+		return CodeNoQueue
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return CodeNoDispatcher
 	case queue.IsRefused(err, queue.NotAllowed):
@@ -157,7 +155,7 @@ func codeOfRefusal(err error) Code {
 		return CodeUnreachable
 	case errors.As(err, new(*identity.NameError)):
 		return CodeName
-	case IsBadArgument(err):
+	case isBadArgument(err):
 		return CodeArgument
 	case errors.As(err, new(*cluster.TooLarge)):
 		return CodeTooLarge
@@ -166,7 +164,7 @@ func codeOfRefusal(err error) Code {
 }
 
 // IsRejection reports whether remote is the worker.BadRequest of the Go actor itself, and not one that it passes on. Its
-// code is CodeFailed all the same, on which released clients rely.
+// code is CodeFailed all the same, as the HTTP API documents.
 func IsRejection(remote *cluster.RemoteError, actor identity.ActorID) bool {
 	return remote.Source.Equal(actor) && fault.IsBadRequest(remote)
 }
@@ -180,9 +178,8 @@ func IsNotAllowed(err error) bool {
 	return ok && remote.Type == TypeNotAllowed
 }
 
-// IsBadArgument reports whether err says that the argument does not fit an endpoint. That is how nodes of earlier
-// releases refuse fields that they do not know.
-func IsBadArgument(err error) bool {
+// isBadArgument reports whether err says that the argument does not fit an endpoint.
+func isBadArgument(err error) bool {
 	bad, ok := errors.AsType[*cluster.BadMessage](err)
 	return ok && bad.What == "argument"
 }

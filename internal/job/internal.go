@@ -11,8 +11,7 @@ import (
 )
 
 // Nodes trust each other, so what they serve for each other must be out of a client's reach. Services are, because they
-// have no name in the registry. The rest is named here. The node that takes the job checks it, so the rule also
-// protects nodes of earlier releases.
+// have no name in the registry. The rest is named here. The node that takes the job checks it.
 const (
 	hostPrefix   = "kind:"        // Begins the name of each actor that starts others.
 	announcer    = "mcp:tools"    // The actors that tell gateways of the tools of apps.

@@ -23,8 +23,7 @@ import (
 type Spec struct {
 	Endpoint string
 	Arg      []byte `cbor:",omitempty"` // JSON.
-	// Format is that of the argument and the answers; see package tagged. It is empty for work from an earlier release.
-	// Managers of those refuse unknown fields, so it travels with the call.
+	// Format is that of the argument and the answers; see package tagged. It travels with the call.
 	Format string `cbor:"-"`
 	// If not nil, the endpoint's program runs as an [Exec], without Arg.
 	Program *ExecArgs `cbor:",omitempty"`
@@ -41,7 +40,7 @@ type Spec struct {
 	Kill   bool          `cbor:",omitempty"` // The timeout is a [cluster.Kill].
 	Batch  identity.UUID `cbor:",omitzero"`  // Runs of one batch are listed and canceled together.
 	AtOnce int           `cbor:",omitempty"` // How many runs of its Batch may work at once. Zero sets no limit.
-	// Key, Request and Aliases are set by [Spec.SetKey]. Managers of release 0.6.0 refuse Aliases.
+	// Key, Request and Aliases are set by [Spec.SetKey].
 	Key     journal.Hash  `cbor:",omitzero"`
 	Request journal.Hash  `cbor:",omitzero"`
 	Aliases queue.Aliases `cbor:",omitempty"`
@@ -154,7 +153,7 @@ func Owner(caller string) string { return spread.OwnerOf(caller) }
 // An Input is a message to a job. At most one of its fields is set. With none, it is zero bytes.
 type Input struct {
 	Value []byte `cbor:",omitempty"` // JSON. A program gets it as a line.
-	Bytes []byte `cbor:",omitempty"` // Managers of earlier releases pass them only to programs.
+	Bytes []byte `cbor:",omitempty"`
 	End   bool   `cbor:",omitempty"` // No more input follows.
 }
 

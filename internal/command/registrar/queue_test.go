@@ -63,7 +63,7 @@ func TestCheck_reportsProblemsOfTheQueue(t *testing.T) {
 		"on hold":       {queue.Status{Queues: []queue.Queue{{Held: 1}}}, "warning: runs are on hold"},
 		"failing runs":  {queue.Status{Queues: []queue.Queue{{Failing: []string{"n"}}}}, "warning: runs fail"},
 		"no dispatcher": {web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "none"), "no registrar serves the queue"},
-		"no queue":      {web.Problemf(http.StatusNotImplemented, "old-registrars", "none"), ""},
+		"no queue":      {web.Problemf(http.StatusNotImplemented, "no-queue", "none"), ""},
 	} {
 		got := checkQueue(t, c.answer)
 		found := got.Registrars[0].findings()

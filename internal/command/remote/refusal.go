@@ -58,8 +58,6 @@ func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints
 		hint = h.unreachable
 	case job.CodeNoQueue:
 		refusal, hint = Absent, hintNoManager
-	case job.CodeOldRegistrars:
-		refusal, hint = Denied, "nothing was queued; start a server"
 	case job.CodeNoDispatcher:
 		refusal = Busy
 		exit = cli.Unreachable

@@ -18,7 +18,7 @@ func TestProblemOfJob_saysWhyTheQueueHasFailed(t *testing.T) {
 		code, hint            string
 		mayExist, isRetryable bool
 	}{
-		{queue.ErrNoQueue, 501, "old-registrars", "updated", false, false},
+		{queue.ErrNoQueue, 501, "no-queue", "start a server", false, false},
 		{&queue.RefusedError{Refusal: queue.Full}, 429, "busy", "fewer runs", false, true},
 		{&queue.RefusedError{Refusal: queue.NotAllowed}, 403, "not-allowed", "", false, false},
 		{queue.ErrNoDispatcher, 503, "no-dispatcher", "tandem check", false, true},

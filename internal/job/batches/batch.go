@@ -93,7 +93,7 @@ type RunCounts struct {
 	Unknown  int `json:"unknown"`
 }
 
-// Of returns the count of a state. A state of a later release counts as unknown.
+// Of returns the count of a state. Any other text counts as unknown.
 func (c *RunCounts) Of(state string) *int {
 	switch state {
 	case journal.RunQueued:

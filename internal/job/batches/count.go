@@ -243,7 +243,7 @@ func (c *counter) conclude(list *journal.RunList) {
 	case c.Total > 0 && c.ID != identity.UUID{} && MayLackRuns(list, c.ID, c.Since):
 		c.Doubt = cmp.Or(c.Doubt, OlderThanHistory(list))
 		c.Missing = 0
-	// Clients of release 0.4 do not know Missing, so the warning in Doubt repeats it.
+	// Doubt is the one field that says whether the counts are complete, so it repeats Missing.
 	case c.Over && c.Missing > 0:
 		c.Doubt = c.Lack()
 	}

@@ -33,9 +33,8 @@ var (
 		4222 4317 4318 5432 5671 5672 6379 6443 8080 8443 9042 9092 9200 11211 26257 27017`)
 )
 
-// codesIn returns the codes and well-known ports in message, except those that generalize keeps. hasPlace reports whether
-// a message that differs only in numbers could have one.
-func codesIn(message string) (codes string, hasPlace bool) {
+// codesIn returns the codes and well-known ports in message, except those that generalize keeps.
+func codesIn(message string) string {
 	var words, found []string
 	for word := range strings.FieldsFuncSeq(message, isSeparator) {
 		if label, rest, _ := strings.Cut(word, ":"); rest != "" && codeLabel().MatchString(strings.ToLower(label)) {
@@ -49,23 +48,22 @@ func codesIn(message string) (codes string, hasPlace bool) {
 		if !strings.ContainsFunc(words[i], unicode.IsDigit) {
 			continue
 		}
-		code, isPlace := codeAt(strings.ToLower(words[i-2]), strings.ToLower(words[i-1]), strings.TrimRight(words[i], ".:"), words[i+1])
-		hasPlace = hasPlace || isPlace
+		code := codeAt(strings.ToLower(words[i-2]), strings.ToLower(words[i-1]), strings.TrimRight(words[i], ".:"), words[i+1])
 		if code != "" {
 			found = append(found, code)
 		}
 	}
-	return strings.Join(found, " "), hasPlace
+	return strings.Join(found, " ")
 }
 
-// codeAt returns the code in word, if any, and whether it could have one. The two words before it are in lower case.
-func codeAt(first, before, word, after string) (code string, isPlace bool) {
+// codeAt returns the code in word, if any. The two words before it are in lower case.
+func codeAt(first, before, word, after string) (code string) {
 	label, bare := strings.TrimRight(before, ".:"), strings.TrimLeft(word, ":")
 	isCount := slices.Contains(countWords, strings.ToLower(strings.TrimRight(after, ".:")))
 	var isCode bool
 	switch prefixed := prefixedCode().FindStringSubmatch(bare); {
 	case len(word) <= 3 && slices.Contains(codeWords, label):
-		return "", false
+		return ""
 	case prefixed != nil && roleOf(label) != isNamed:
 		isCode = len(prefixed[2]) >= 3 && len(prefixed[2]) <= 5
 	case label == "error":
@@ -84,22 +82,22 @@ func codeAt(first, before, word, after string) (code string, isPlace bool) {
 	if isCode {
 		code = bare
 	}
-	return code, true
+	return code
 }
 
-// portIn returns the port of word, if that is an address with a well-known port, and whether it may be an address.
-func portIn(label, word string) (port string, isAddress bool) {
+// portIn returns the port of word, if that is an address with a well-known port.
+func portIn(label, word string) (port string) {
 	host := word
 	if i := strings.LastIndexByte(word, ':'); i >= 0 {
 		host, port = word[:i], word[i+1:]
 	}
 	_, err := netip.ParseAddr(host)
 	isNetwork := strings.HasPrefix(label, "tcp") || strings.HasPrefix(label, "udp")
-	isAddress = err == nil || host == "localhost" || isNetwork
+	isAddress := err == nil || host == "localhost" || isNetwork
 	// Otherwise, a short number is more often a line of a file, or a part of a time.
 	isAddress = isAddress || len(port) > 3 && !strings.Contains(host, "/")
 	if !isAddress || !slices.Contains(servicePorts, port) {
 		port = ""
 	}
-	return port, isAddress
+	return port
 }

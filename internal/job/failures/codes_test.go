@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/tandem-actors/tandem/identity"
 )
 
 func TestCodes_tellCausesApartUnlikeOtherNumbers(t *testing.T) {
@@ -37,24 +35,6 @@ func TestCodes_tellCausesApartUnlikeOtherNumbers(t *testing.T) {
 		}
 		if got := countsOf(t, &m); len(got) != len(strings.Fields(groups)) {
 			t.Errorf("%q with %s makes the groups %v", format, groups, got)
-		}
-	}
-}
-
-func TestCodes_leaveEarlierIDsTheirMeaning(t *testing.T) {
-	t.Parallel()
-	var m memory
-	for _, message := range []string{"Error 1062", "Error 1213", "error 3 of 7", "error 3 of 8", "error 4 of 7"} {
-		m.add(1, "a", message)
-	}
-	s := NewSource(&m, nil)
-	g := report(t, s, asAdmin).Groups[0]
-	for _, pattern := range []string{"Error <n>", "error 3 of <n>"} {
-		k, _ := keyOf(&g.Runs[0].Run, Cause{})
-		q := asAdmin
-		q.Group = key{name: k.name, machine: k.machine, state: k.state, pattern: pattern}.hash()
-		if r := report(t, s, q); r.Total != 2 || len(r.Groups) != 1 || len(s.openRuns(q, identity.UUID{}, false).Open) != 2 {
-			t.Errorf("the id that release 0.6.0 has for %q selects %+v", pattern, r)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (s *grouping) shapeOf(pattern string) shape {
 // familyOf returns the family of m. It returns nil if that is new, and there is no room.
 func (s *grouping) familyOf(m *member, hasRoom bool) *family {
 	k := m.key
-	k.pattern, k.alias = m.shape.frame(), alias{}
+	k.pattern = m.shape.frame()
 	var names slotSet
 	if s.only != "" {
 		k.codes, names = "", ^names

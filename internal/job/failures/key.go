@@ -1,7 +1,6 @@
 package failures
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -18,13 +17,6 @@ type key struct {
 	name                          Name
 	machine, state, kind, pattern string
 	codes                         string // See codesIn.
-	alias
-}
-
-// An alias has what decides the ids of a key, but not its group.
-type alias struct {
-	hasPlace   bool   // See codesIn.
-	oldPattern string // That of release 0.6.0.
 }
 
 // ordinal matches a number that generalize takes for a code, as in "error 3 of 7".
@@ -61,23 +53,17 @@ func keyOf(run *journal.Run, c Cause) (k key, message string) {
 		k.kind, k.pattern = message, generalize(c.pattern)
 		message = c.Line
 	}
-	k.codes, k.hasPlace = codesIn(message)
-	k.oldPattern = k.pattern
+	k.codes = codesIn(message)
 	if strings.Contains(k.pattern, " of <n>") {
 		k.pattern = ordinal().ReplaceAllString(k.pattern, "$1 <n> of <n>")
-		k.hasPlace = k.hasPlace || k.pattern != k.oldPattern
 	}
 	return k, message
 }
 
-// noCode stands for the codes of a key that has none.
-const noCode = "-"
-
 // hashLength is the length of the id of a key.
 const hashLength = 12
 
-// hash returns the id of the group that has only k, if more is empty. Without codes, it is the id that release 0.6.0
-// computes, so keyOf and generalize must keep their results.
+// hash returns the id of the group that has only k, if more is empty.
 func (k key) hash(more ...string) string {
 	parts := append([]string{k.name.Pool, k.name.Function, k.machine, k.state, k.kind, k.pattern}, more...)
 	if k.codes != "" {
@@ -91,9 +77,6 @@ func (k key) hash(more ...string) string {
 // of these. So the id alone decides which failures it selects, whichever others there are by then.
 func (k key) id(s shape, names slotSet) string {
 	if names == 0 {
-		if k.hasPlace { // The id of release 0.6.0 would also select the failures that have a code.
-			k.codes = cmp.Or(k.codes, noCode)
-		}
 		return k.hash()
 	}
 	k.pattern = s.frame()
@@ -106,10 +89,5 @@ func (k key) isIn(id string) bool {
 		names, err := strconv.ParseUint(id[hashLength:], 16, maxSlots)
 		return err == nil && k.id(shapeOf(k.pattern), slotSet(names)) == id
 	}
-	k.codes = cmp.Or(k.codes, noCode)
-	if id == "" || k.hash() == id {
-		return true
-	}
-	k.codes, k.pattern = "", k.oldPattern // As in release 0.6.0.
-	return k.hash() == id
+	return id == "" || k.hash() == id
 }

@@ -15,7 +15,7 @@ import (
 const retriesTimeout = 2 * time.Second
 
 // Retries maps the ids of those unsuccessful runs that were retried to the ids of the new runs. A list must work without
-// that, so Retries returns what it has if the registrars are slow or too old.
+// that, so Retries returns what it has if the registrars are slow or down.
 func (c Client) Retries(ctx context.Context, all []journal.Run) map[identity.UUID]identity.UUID {
 	var failed []*journal.Run
 	for i := range all {

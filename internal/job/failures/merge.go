@@ -110,10 +110,6 @@ func (m *member) absorb(other *member, examples int) {
 		}
 	}
 	m.isMixed = m.isMixed || other.isMixed || m.message != other.message
-	m.key.hasPlace = m.key.hasPlace || other.key.hasPlace
-	if m.key.codes != other.key.codes { // An id of release 0.6.0 has selected both.
-		m.key.codes = ""
-	}
 	m.order = min(m.order, other.order)
 	m.addCounts(&other.Group)
 

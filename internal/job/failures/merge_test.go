@@ -207,7 +207,6 @@ func TestMerge_anIDKeepsItsMeaningWhenMoreFailuresArrive(t *testing.T) {
 		{Query{Filter: Filter{Group: alone.Groups[0].ID}}, 1},
 		{Query{Filter: Filter{Group: three.Groups[0].ID}, Until: three.Until}, 3},
 		{Query{Filter: Filter{Group: three.Groups[0].ID}}, 5},
-		{Query{Filter: Filter{Group: "bcc8c9f75075"}}, 1}, // Release 0.6.0 has this id for the failure of ann.
 	} {
 		tt.q.Reader = asAdmin.Reader
 		if shown, retried := report(t, s, tt.q).Total, len(s.openRuns(tt.q, identity.UUID{}, false).Open); shown != tt.want || retried != tt.want {

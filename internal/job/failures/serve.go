@@ -112,7 +112,7 @@ func (c Client) Report(ctx context.Context, q Query) (Report, error) {
 func (c Client) ask(ctx context.Context, q question) (a answer, err error) {
 	q.ID, q.Query.Reach = identity.New(), grant.ReachOf(ctx)
 	if err := topic.Ask(ctx, queue.ClientOf(c.Node.Internal(door.Key{}).Journal()), q, &a); errors.Is(err, cluster.ErrUnreachable) {
-		return answer{}, fmt.Errorf("%w; the servers are down, or too old to group failures", err)
+		return answer{}, fmt.Errorf("%w; the servers are down", err)
 	} else if err != nil {
 		return answer{}, err
 	}

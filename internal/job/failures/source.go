@@ -207,8 +207,7 @@ func (l *loader) retries(all []journal.Run) map[identity.UUID]identity.UUID {
 	return retries
 }
 
-// readBatch finds the retries in a batch. The queue has no record of those that were started directly on a node, or
-// that an earlier release accepted.
+// readBatch finds the retries in a batch. The queue has no record of those that were started directly on a node.
 func (l *loader) readBatch(batch identity.UUID) {
 	if batch == (identity.UUID{}) || l.batchesRead[batch] {
 		return

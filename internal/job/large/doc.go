@@ -10,7 +10,7 @@
 //	                                   ←    the result, in pieces
 //	                                   ←    the end of the call
 //
-// Where one side cannot take part, such as a node of an earlier release, the value travels whole within the call.
+// Where one side cannot take part, such as a Go actor, the value travels whole within the call.
 //
 // # Rules
 //

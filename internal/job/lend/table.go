@@ -9,7 +9,7 @@
 // and deadlocks, in which all workers that could do some work are waiting themselves. One wait of a deadlock then gets
 // an urgent loan. If no pool can grant that, the wait is refused with a [CycleError].
 //
-// A node that does not answer, like one of an earlier release, counts as making progress.
+// A node that does not answer counts as making progress.
 //
 // wait.go follows one wait, poll.go turns polls into waits, detector.go asks other nodes, and graph.go draws the
 // conclusions.

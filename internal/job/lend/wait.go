@@ -198,9 +198,7 @@ func (w *Wait) borrow(ctx context.Context, l *Loan) {
 		case err != nil:
 			w.change(func() { w.loan = nil })
 			return
-		// IsQueued is nil if the work is a direct call. For a run from the queue, hasBegun proves nothing, because a
-		// queue of an earlier release may have given the worker another run.
-		case hasBegun && w.client.IsQueued == nil:
+		case hasBegun:
 			w.Begun()
 			return
 		// This pauses before the next try, and then asks the queue whether a run still waits.

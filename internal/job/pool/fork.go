@@ -27,7 +27,7 @@ const (
 // ErrFork is matched by the error of a worker that could not be forked. Its program may work without [Config].Fork.
 var ErrFork = errors.New("fork")
 
-var errCannotFork = fmt.Errorf("%w: the program cannot fork workers; that takes Python, with the package tandem or the worker.py of this release; "+
+var errCannotFork = fmt.Errorf("%w: the program cannot fork workers; that takes Python, with the package tandem or a current worker.py; "+
 	"update it, or leave fork out", ErrFork)
 
 // checkFork calls wrong for each setting that contradicts Fork, with which workers are forked from a preloaded Python

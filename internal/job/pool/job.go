@@ -34,7 +34,7 @@ type job struct {
 	grant    grant.Grant // What it may call. It is issued when a process gets the job.
 	endAfter func()      // Ends its right to read what it has waited for. It may be nil.
 	arg      payload
-	format   string   // That of arg; see package tagged. It is empty if a node of an earlier release has sent the job.
+	format   string   // That of arg; see package tagged. It may be empty.
 	guard    *Guard   // nil unless the job is that of a run.
 	tracker  *Tracker // nil unless it is that of a run, or its caller watches its output.
 	opener   *child   // nil if the endpoint does not stream.

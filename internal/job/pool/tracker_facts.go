@@ -1,9 +1,7 @@
 package pool
 
 import (
-	"context"
 	"errors"
-	"reflect"
 
 	"github.com/tandem-actors/tandem/internal/runproto/attempt"
 )
@@ -38,17 +36,11 @@ func (j *job) noteEnd(err error) {
 		return
 	}
 	t.facts.IsMismatch = a.isMismatch
-	t.facts.IsLate = a.hasSeenDeadline() && j.isTimedOut()
+	t.facts.IsLate = a.isLate && j.isTimedOut() // The worker may see the deadline before the cancel arrives.
 	if j.answeredBeforeStop && !t.facts.IsLate {
 		// A job that has hit a limit may have lost a part of its work, whatever it answers.
 		t.facts.IsDone = a.isDone && !errors.As(err, new(*LimitError))
 		t.facts.HasFailed = a.err != nil && !a.isDone
 		t.facts.IsInterrupted = t.facts.HasFailed && a.isInterrupted
 	}
-}
-
-// hasSeenDeadline reports whether the job has failed after its deadline had passed in the worker, which can happen before
-// the cancel arrives. Workers in Go of release 0.6.0 and earlier say so only by the type of the error.
-func (a *answer) hasSeenDeadline() bool {
-	return a.isLate || a.errorType == reflect.TypeOf(context.DeadlineExceeded).String()
 }

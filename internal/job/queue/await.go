@@ -13,7 +13,7 @@ type Await struct {
 	Left     Leaving       `cbor:"4,keyasint,omitempty"` // If not zero, the gateway reports that the reader has left.
 
 	// ForEnd asks for the end of the run instead. The answer has End, or More if the sender should ask again. With neither,
-	// the sender must turn to the history and the run's node. That is also how release 0.6.0 answers.
+	// the sender must turn to the history and the run's node.
 	ForEnd bool `cbor:"5,keyasint,omitempty"`
 	// Owner, unless it is empty, limits ForEnd to a run of this owner.
 	Owner string `cbor:"6,keyasint,omitempty"`

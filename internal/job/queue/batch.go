@@ -28,8 +28,7 @@ func SizeID(batch identity.UUID, owner string) (id identity.UUID) {
 }
 
 // SharedQuery returns the query for all runs outside of owner's batch that its starts have got in place of new ones. Their
-// links are stored as those of a tree whose root is the id of the size, which no run or job can have. A registrar of
-// release 0.6.0 lists none of them, but may list runs of the batch itself.
+// links are stored as those of a tree whose root is the id of the size, which no run or job can have.
 func SharedQuery(batch identity.UUID, owner string) journal.RunQuery {
 	return journal.RunQuery{Batch: batch, Tree: SizeID(batch, owner), By: owner, Limit: math.MaxInt32}
 }

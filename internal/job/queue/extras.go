@@ -6,7 +6,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 )
 
-// Extras are the options of a [Plan] that were added after release 0.5.0.
+// Extras are the options of a [Plan] that are stored under a key of their own.
 type Extras struct {
 	IsAfterList bool `cbor:"1,keyasint,omitempty"` // The After of the run is a list.
 

@@ -79,8 +79,8 @@ type Outcome struct {
 	State     string           `cbor:"1,keyasint"`
 	Canceller identity.ActorID `cbor:"2,keyasint,omitzero"`
 	Reason    string           `cbor:"3,keyasint,omitempty"`
-	Jobs      int              `cbor:"4,keyasint,omitempty"` // The own ones of a batch that has succeeded. Release 0.5.0 leaves it zero.
-	Shared    int              `cbor:"5,keyasint,omitempty"` // The ended runs that such a batch shares. Release 0.6.0 knows none.
+	Jobs      int              `cbor:"4,keyasint,omitempty"` // The own ones of a batch that has succeeded. Zero if it is not known.
+	Shared    int              `cbor:"5,keyasint,omitempty"` // The ended runs that such a batch shares.
 
 	// Only the dispatcher uses the following fields.
 

@@ -30,7 +30,7 @@ func RecordID(r *journal.Run) identity.UUID {
 func RetryID(run identity.UUID, by string) (id identity.UUID) {
 	sum := sha256.Sum256(append(run[:], "retry "+spread.OwnerOf(by)...))
 	copy(id[6:], sum[:])
-	id[6] |= 0x80 // Earlier releases tell it from a run by this bit.
+	id[6] |= 0x80 // Stored ids have this bit.
 	return id
 }
 

@@ -11,7 +11,7 @@ import (
 // the run.
 const MaxAttempts = 80_000
 
-// Snoozed is the state of an earlier attempt whose job has asked to run again later. Released clients expect one of
+// Snoozed is the state of an earlier attempt whose job has asked to run again later. The HTTP API has one of
 // the states of a run there, and no other earlier attempt has this one.
 const Snoozed = journal.RunOK
 
@@ -35,7 +35,7 @@ func AttemptText(r *journal.Run) string {
 // SnoozeFailure is the reason with which a node reports a snooze. The record has the state error, so it is also the
 // right end of the run if the dispatcher does not queue the run again.
 const SnoozeFailure = "the job has snoozed, but the run could not be queued again: " +
-	"its node was lost, the queue had no room for its large request (--history-size), or a server is of release 0.5.0"
+	"its node was lost, or the queue had no room for its large request (--history-size)"
 
 // IsSnooze reports whether the job of the attempt end has asked to run again after end.RetryIn.
 func IsSnooze(end *journal.RunRecord) bool {

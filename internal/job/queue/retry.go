@@ -30,7 +30,7 @@ func Covers(on runopt.RetryOn, r *journal.Run) bool {
 func AttemptID(run identity.UUID, attempt int) (id identity.UUID) {
 	sum := sha256.Sum256(fmt.Append(nil, "attempt", run, attempt))
 	copy(id[6:], sum[:])
-	// The leading zeros keep runs from having this id; see ParseID. Earlier releases rely on this bit instead.
+	// The leading zeros keep runs from having this id; see ParseID. Stored ids also have this bit.
 	id[6] |= 0x80
 	return id
 }

@@ -191,13 +191,6 @@ func (r AfterReader) listEnded(ctx context.Context, q journal.RunQuery) (journal
 // addShared adds to list, which has the own runs of the batch a, those shared ones that the wait has covered. It returns
 // how many the list must have.
 func addShared(list *journal.RunList, shared []journal.Run, a *attempt.Awaited) int {
-	// A registrar of release 0.6.0 lists none. A later one does so only if the history has dropped the start of the batch.
-	if len(shared) == 0 {
-		isCut := list.Trimmed && slices.ContainsFunc(list.Runs, func(run journal.Run) bool { return run.Since.Before(list.Oldest) })
-		if !isCut {
-			return 0
-		}
-	}
 	if !a.IsRetry { // An open one has come after the wait, or waits for a.Waiter. But it may stand for a failure.
 		shared = slices.DeleteFunc(shared, func(run journal.Run) bool {
 			mayHideFailure := a.State != journal.RunOK && run.Repeats != identity.UUID{}

@@ -60,10 +60,10 @@ func TestAddShared_addsThoseThatTheWaitHasCovered(t *testing.T) {
 		isTrimmed bool
 		want      []identity.UUID // Nil for ErrDropped.
 	}{
-		"all are listed":                  {[]journal.Run{open, late, early}, 1, false, []identity.UUID{early.ID, own.ID}},
-		"the registrar does not list any": {nil, 1, false, []identity.UUID{own.ID}},
-		"the history has dropped a link":  {nil, 2, true, nil},
-		"too few are listed":              {[]journal.Run{early}, 3, false, nil},
+		"all are listed":                 {[]journal.Run{open, late, early}, 1, false, []identity.UUID{early.ID, own.ID}},
+		"none is listed":                 {nil, 1, false, nil},
+		"the history has dropped a link": {nil, 2, true, nil},
+		"too few are listed":             {[]journal.Run{early}, 3, false, nil},
 	} {
 		a := &attempt.Awaited{IsBatch: true, Jobs: 1, Shared: c.covered}
 		list := journal.RunList{Runs: []journal.Run{lateOwn, own}, Trimmed: c.isTrimmed, Oldest: now.Add(6)}

@@ -149,7 +149,7 @@ func (f *follower) onNode(ctx context.Context) (*End, error) {
 	return nil, err
 }
 
-// typeUnknown is the label with which an [UnknownError] arrives from a node of any release.
+// typeUnknown is the label with which an [UnknownError] arrives from a node.
 const typeUnknown = "*runs.UnknownError"
 
 // isUndelivered reports whether err says that a node lacks a run which the queue has assigned to it. The answer with

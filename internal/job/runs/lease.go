@@ -15,7 +15,7 @@ type NoLeaseError struct{ Actor identity.ActorID }
 
 // Error names the actor, and says what to do.
 func (e *NoLeaseError) Error() string {
-	const text = "%s on node %v cannot enforce a lease, which needs a pool on Linux, or a Go actor of this release that is no entity: start the run with lost-after never, which also overrides the lease of at-least-once"
+	const text = "%s on node %v cannot enforce a lease, which needs a pool on Linux, or a Go actor that is no entity: start the run with lost-after never, which also overrides the lease of at-least-once"
 	return fmt.Sprintf(text, e.Actor.Name, e.Actor.Node)
 }
 

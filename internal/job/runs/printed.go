@@ -7,7 +7,7 @@ import (
 )
 
 // A RecordedLog is the end of what readers with [View].Logs get of a function that has printed. It is a part of
-// [Details], where earlier releases do not look, so that they never take the text for messages.
+// [Details], so that other readers never take the text for messages.
 type RecordedLog struct {
 	Frames uint64 `json:"frames"`         // The number of the last frame.
 	Data   []byte `json:"data,omitempty"` // The last frames, as in a [Block].

@@ -16,7 +16,7 @@ import (
 )
 
 // probe is an endpoint that no actor has. Lookups do not say which endpoints an actor has, but the refusal of a missing
-// one does, in a text that all releases share.
+// one does.
 const probe = cluster.Func[cluster.None, cluster.None]("runs:probe")
 
 // Endpoints has the names of the endpoints of an actor, each in quotes.
@@ -40,7 +40,7 @@ func Probe(ctx context.Context, p *cluster.Portal) (Endpoints, bool) {
 	return Endpoints(names), true
 }
 
-// describeEndpoints asks the node of a Go actor for the endpoints of p. For a pool or a node of release 0.5.0, it returns
+// describeEndpoints asks the node of a Go actor for the endpoints of p. For a pool, it returns
 // the names that are known from the refusal.
 func describeEndpoints(ctx context.Context, p *cluster.Portal, known Endpoints) (Endpoints, bool) {
 	const describe = cluster.Func[identity.UUID, goworker.Description](goworker.DescribeEndpoint)

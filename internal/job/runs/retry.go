@@ -122,7 +122,7 @@ func SpecOf(record *journal.RunRecord, env map[string]string, noInput bool) (job
 	case record.NoArgs && !record.Partial:
 		return job.Spec{}, &NotKeptError{"its arguments were not kept: its pool has history: false, the history was full, or they exceed 64 KiB and the run has succeeded or was lost outside the queue"}
 	case record.NoArgs, record.Options == nil, json.Unmarshal(record.Options, &o) != nil:
-		return job.Spec{}, &NotKeptError{"the history lacks its request: a node or a registrar of an earlier release had it, or it has too many variables"}
+		return job.Spec{}, &NotKeptError{"the history lacks its request: its node has not reported it, or it has too many variables"}
 	case o.Files:
 		return job.Spec{}, &NotKeptError{"the files that it was sent were not kept"}
 	}

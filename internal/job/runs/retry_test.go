@@ -72,7 +72,7 @@ func TestSpecOf_refusesWhatWasNotKept(t *testing.T) {
 		want   string
 	}{
 		{job.Spec{}, func(r *journal.RunRecord) { r.Args, r.NoArgs = nil, true }, "arguments were not kept"},
-		{job.Spec{}, func(r *journal.RunRecord) { r.Options = nil }, "earlier release"},
+		{job.Spec{}, func(r *journal.RunRecord) { r.Options = nil }, "has not reported it"},
 		{job.Spec{}, sent(), ""},
 		{job.Spec{}, sent(data, end), "its input was not kept"},
 		{job.Spec{}, func(r *journal.RunRecord) { r.Run.State = journal.RunLost }, "may have had input"},

@@ -111,19 +111,12 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	return started, asRefusal(manager, err)
 }
 
-// askManager lets call send request to manager. One of release 0.6.0 cannot decode aliases, and so begins nothing. It gets
-// the request again without them, and only an exact repeat then finds the run.
+// askManager lets call send request to manager.
 func (s Starter) askManager(ctx context.Context, manager *cluster.Portal, request StartRequest, call func(context.Context, StartRequest) error) error {
 	me, _ := cluster.Self(ctx)
 	ctx = work.WithFormat(ctx, request.Spec.Format)
 	// Each call needs an id of its own, because me.UUID is that of the run.
 	err := call(s.Node.Internal(door.Key{}).As(ctx, me.Name, identity.New()), request)
-	remote, isRemote := errors.AsType[*cluster.RemoteError](err)
-	isUndecoded := isRemote && remote.Source.Equal(manager.ID()) && job.IsBadArgument(err)
-	if isUndecoded && len(request.Spec.Aliases) > 0 {
-		request.Spec.Aliases = nil
-		err = call(s.Node.Internal(door.Key{}).As(ctx, me.Name, identity.New()), request)
-	}
 	return queue.FromNode(err)
 }
 

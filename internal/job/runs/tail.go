@@ -36,7 +36,7 @@ func TailOf(run *journal.Run) Tail { return Tail{Run: run.ID, By: run.By, Attemp
 func (t *Tail) ID(node identity.NodeID) (id identity.UUID) {
 	sum := sha256.Sum256(fmt.Appendf(nil, "tail %v %v %d %s", node.UUID, t.Run, t.Attempt, t.By))
 	copy(id[6:], sum[:])
-	id[6] |= 0x80 // Earlier releases tell it from a run by this bit.
+	id[6] |= 0x80 // Stored ids have this bit.
 	return id
 }
 

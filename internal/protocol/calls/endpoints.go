@@ -15,18 +15,17 @@ const (
 
 // The endpoints of the services of nodes. Each is at a service of its own.
 const (
-	BackendEndpoint   = releasedName // Carries out the requests about runs for a node without a backend.
-	LineageEndpoint   = releasedName // Tells the lineage of a job.
-	WatchJobEndpoint  = releasedName // Lets a gateway watch a job that has sent it a request.
-	TiedEndpoint      = releasedName // Watches a job for the run that follows it.
-	StandingEndpoint  = releasedName // Tells whether a token still counts.
-	ListWaitsEndpoint = releasedName // Lists which jobs of a node wait for others.
-	BorrowEndpoint    = releasedName // Lends the seat of a waiting job.
+	BackendEndpoint   = serviceEndpoint // Carries out the requests about runs for a node without a backend.
+	LineageEndpoint   = serviceEndpoint // Tells the lineage of a job.
+	WatchJobEndpoint  = serviceEndpoint // Lets a gateway watch a job that has sent it a request.
+	TiedEndpoint      = serviceEndpoint // Watches a job for the run that follows it.
+	StandingEndpoint  = serviceEndpoint // Tells whether a token still counts.
+	ListWaitsEndpoint = serviceEndpoint // Lists which jobs of a node wait for others.
+	BorrowEndpoint    = serviceEndpoint // Lends the seat of a waiting job.
 )
 
-// releasedName is the name under which programs and nodes up to release 0.6.0 call and serve those endpoints, so it must
-// stay. A new endpoint gets a name of its own, and a row in ownEndpoints.
-const releasedName = "pool:watch"
+// serviceEndpoint is the one name of those endpoints. Their services tell them apart.
+const serviceEndpoint = "pool:watch"
 
 // ownEndpoints has the endpoints that nodes and pools add to those of users. They are listed one by one, because users
 // may have others with the same prefixes.
@@ -43,7 +42,7 @@ var ownEndpoints = [...]struct {
 	{"actor:handler", Internal | Quiet},
 	{spread.Endpoint, Internal | Quiet},
 	{spread.BacklogEndpoint, Internal | Quiet},
-	{releasedName, Internal | Quiet},
+	{serviceEndpoint, Internal | Quiet},
 }
 
 // Has reports whether the endpoint with that name has the flag. Those of users have none.

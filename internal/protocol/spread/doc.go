@@ -70,7 +70,7 @@
 //
 // # Other callers and actors
 //
-// Programs of release 0.2 subscribe once for each job, at [Endpoint]. Pools serve them in the same queue. Actors
+// The manager of runs subscribes once for each run, at [Endpoint]. Pools serve it in the same queue. Actors
 // without [BacklogEndpoint] are plain: they take any job at once.
 //
 // # Files

@@ -14,7 +14,7 @@ import (
 // sent by ordinary calls. Events, spans and metrics leave these contexts out.
 const BacklogEndpoint = "pool:backlog"
 
-// Endpoint is like [BacklogEndpoint], but for one job. Programs of release 0.2 know only this one. The caller sends
+// Endpoint is like [BacklogEndpoint], but for one job. The manager of runs uses it. The caller sends
 // an [Ask], and gets an [AskReply] at once and another one when it is invited. It then confirms with a message, unless
 // Ask.Single is set, and sends its job.
 const Endpoint = "pool:line"
@@ -64,9 +64,9 @@ func OwnerOf(caller string) string {
 // TypeNotAllowed is the label of the error with which a pool or an entity refuses a caller.
 const TypeNotAllowed = "pool_not_allowed"
 
-// The tags below are those of released nodes, so some differ from the names of their fields.
+// The tags below are part of the protocol, and some differ from the names of their fields.
 
-// A Demand tells a pool the present state of a backlog. It cannot get new fields, because released pools refuse them.
+// A Demand tells a pool the present state of a backlog.
 type Demand struct {
 	Jobs       int           `cbor:"jobs,omitempty"`    // How many of its jobs count toward the limits of this pool.
 	Waited     time.Duration `cbor:"waited,omitempty"`  // How long its oldest job has waited.

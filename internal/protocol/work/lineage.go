@@ -26,12 +26,11 @@ func descentOf(ctx context.Context, key any) Descent {
 }
 
 const (
-	// beforeLineage separates the lineage from the baggage of a call. To nodes of release 0.4, it begins an invalid member,
-	// which they skip.
+	// beforeLineage separates the lineage from the baggage of a call. No valid member begins like that.
 	beforeLineage = ",\x01"
 	// beforeOrigin does the same for the origin, which comes before it.
 	beforeOrigin = ",\x02"
-	// beforeFormat does the same for the format, which comes first. Nodes up to release 0.6 skip it.
+	// beforeFormat does the same for the format, which comes first.
 	beforeFormat = ",\x03"
 	// maxBaggage is how many bytes of baggage a frame can have.
 	maxBaggage = 8 << 10

@@ -3,7 +3,7 @@ package work
 import "strings"
 
 // The frame that opens a context has no field for the tracestate of W3C Trace Context. So that travels as the first member
-// of the baggage. To nodes up to release 0.5.0 that member is invalid: they skip it, and keep the others.
+// of the baggage. No valid member begins like it.
 
 const (
 	// beforeEntry begins each entry of a tracestate, in place of the comma that would end the member.

@@ -5,7 +5,7 @@
 //  2. A clock is wrong if it differs by more than [Limit] from that of a majority. Without such a majority, the
 //     report says that clocks differ, and blames none.
 //  3. Every round replaces the last one, so a report ends when the clock is corrected. A registrar that does not
-//     answer, as those of earlier releases, keeps its last difference for ten seconds, and then does not count.
+//     answer keeps its last difference for ten seconds, and then does not count.
 package clocks
 
 import (

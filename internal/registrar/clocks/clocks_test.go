@@ -21,7 +21,7 @@ type machine struct {
 	ahead atomic.Int64 // A Duration.
 }
 
-// start starts n machines, r1 and so on. They also know a registrar of an earlier release.
+// start starts n machines, r1 and so on. They also know a registrar that does not answer.
 func start(t *testing.T, n int) (all []*machine) {
 	memory := transport.NewMemory()
 	registrars := []Registrar{{"old", identity.New()}}

@@ -53,7 +53,7 @@ func (r *registrar) startHistory() (err error) {
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
 		Machines: r.machinesForQueue(),
-		Fork:     enroll.ForkIn(r.cfg.StateDir), StoresLeases: r.cfg.IsStateless, Versions: func() map[string]string { return versionsOf(r.discovery.Status()) },
+		Fork:     enroll.ForkIn(r.cfg.StateDir), Versions: func() map[string]string { return versionsOf(r.discovery.Status()) },
 	})
 	// If the user named no state directory, the default one may be left from a larger cluster. beganIdle records that
 	// no runs wait in it, so that the registrar may serve alone at once, without waiting for the others.
@@ -72,7 +72,7 @@ func (r *registrar) startHistory() (err error) {
 const stallTimeout = time.Second
 
 // stallHistoryQuestions keeps the embedded NATS server from telling nodes that nobody serves a history, until stop is
-// called. Nodes of release 0.6.0 would conclude that the record of a run is missing. Without any answer, they ask again,
+// called. Nodes that have not met it yet would conclude that the record of a run is missing. Without any answer, they ask again,
 // and another registrar may answer first.
 func (r *registrar) stallHistoryQuestions(ctx context.Context) (stop func(), err error) {
 	if r.broker == nil { // An external one runs for longer than any subscription.

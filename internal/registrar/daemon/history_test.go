@@ -29,7 +29,7 @@ func mustStop(t *testing.T, parts []part) {
 	}
 }
 
-// deniesHistory reports whether a question gets the answer that a node of release 0.6.0 takes for a missing record.
+// deniesHistory reports whether a question gets the answer that a new node takes for a missing record.
 func deniesHistory(t *testing.T, bus *transport.NATS) bool {
 	ctx, stop := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer stop()

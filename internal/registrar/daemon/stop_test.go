@@ -66,7 +66,7 @@ func TestStop_slowPartLeavesTimeForTheRest(t *testing.T) {
 }
 
 // A client that took a stopping registrar for one without a queue would report the cancel of queued runs as done.
-func TestStop_looksLikeNoEarlierRelease(t *testing.T) {
+func TestStop_neverLooksLikeALackOfTheQueue(t *testing.T) {
 	t.Parallel()
 	for range 8 {
 		r, stop := start(t, Config{StateDir: t.TempDir()})

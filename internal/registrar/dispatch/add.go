@@ -27,7 +27,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 		if answer.Run != nil {
 			s.trees.shareEarlier(r, answer.Run.ID)
 			s.trees.shareWithBatch(r, answer.Run)
-			if answer.Run.Repeats == r.Repeats { // An earlier release may have accepted it.
+			if answer.Run.Repeats == r.Repeats { // A node may have started it without the queue.
 				s.round.noteRetry(answer.Run)
 			}
 		}
@@ -96,11 +96,11 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r.Node = identity.NodeID{}
 	r.To = identity.NodeID{}
 	r.LostAfter, r.KilledAfter = 0, 0
-	a.Waiting.LaterOptions = nil // This release has none, and checkServers has refused the runs of later ones.
+	a.Waiting.LaterOptions = nil // checkServers has refused each run that needs them.
 	// The client may have tried to start the run directly on a node. Forget that node, so that its silence cannot get
 	// the queued run declared lost.
 	s.untrack(r.ID)
-	// Standard input must not enter the history, but clients of earlier releases leave it in the record.
+	// Standard input must not enter the history, whatever the request has.
 	a.Record.HideStdin()
 	// FromReport marks a full record, as opposed to the public part that a list of runs has.
 	e := &store.Entry{Record: &a.Record, Source: store.FromReport, Waiting: &a.Waiting, SortID: queue.NewSortID(r.ID, s.round.now)}
@@ -152,7 +152,7 @@ func (rd *round) checkRepeats(e *store.Entry) {
 }
 
 // noteRetry records that r repeats an earlier run, if it is the first to do so. The record of an ended run never changes,
-// so this takes a note. It has the kind of an attempt, which every release serves as a record and lets expire.
+// so this takes a note. It has the kind of an attempt, which the history serves as a record and lets expire.
 func (rd *round) noteRetry(r *journal.Run) {
 	if r.Repeats == (identity.UUID{}) || r.Repeats == r.ID {
 		return

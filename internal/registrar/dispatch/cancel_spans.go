@@ -69,7 +69,7 @@ func (wt *waitTable) findCancel(ctx context.Context, end *queue.Outcome) error {
 	}
 	err := wt.round.read(ctx, []identity.UUID{end.Run})
 	if e := wt.round.runAt(end.Run); e != nil {
-		_ = json.Unmarshal(e.Record.Details, &end.Cancel) // Records of the previous release may have no details.
+		_ = json.Unmarshal(e.Record.Details, &end.Cancel) // A record may have no details.
 	}
 	return err
 }

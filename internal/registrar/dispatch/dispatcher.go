@@ -52,9 +52,6 @@ type Config struct {
 	// Fork is the id that the store takes if it turns out to be a copy. It is zero unless the store is known to be
 	// in a new place, because nodes must notice a return to the state before a failover or a restore (Q23).
 	Fork identity.UUID
-	// StoresLeases lets the wait for an overdue lease outlast a term. All dispatchers of the store must have it, because
-	// another would renew such a lease and leave it stored. So release 0.6 must not be able to use the store.
-	StoresLeases bool
 	// Traces makes the spans of runs that are canceled in the queue. If nil, it is the global provider.
 	Traces trace.TracerProvider
 

@@ -97,7 +97,7 @@ func (s *queueState) addNeeds(w *queue.Want) {
 		switch {
 		case needs.Lease && (w.Enforces == nil || !w.Enforces.Leases):
 			w.Lacks = append(w.Lacks, name)
-			w.Why = cmp.Or(w.Why, "only Go actors of this release and pools on Linux enforce lost-after")
+			w.Why = cmp.Or(w.Why, "only Go actors and pools on Linux enforce lost-after")
 		case s.offers.hasMismatched(w.Actor.UUID, needs) && s.offers.awaitsOtherCode(need{order.Subqueue(w.Subqueue), name}, needs):
 			w.Lacks = append(w.Lacks, name)
 			w.Why = cmp.Or(w.Why, whyMismatched)

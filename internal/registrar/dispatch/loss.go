@@ -245,7 +245,7 @@ func (lm *lossMonitor) loadCheckpoint() {
 }
 
 // storesLeases reports whether the checkpoint has the overdue leases. Without a timeline, no epoch says if they hold.
-func (lm *lossMonitor) storesLeases() bool { return lm.cfg.StoresLeases && !lm.timeline.isEmpty() }
+func (lm *lossMonitor) storesLeases() bool { return !lm.timeline.isEmpty() }
 
 // saveOverdue keeps the stored leases true, and recent. It must be the last step of a round that concerns the detector.
 func (lm *lossMonitor) saveOverdue(isMaintenanceDue bool) {

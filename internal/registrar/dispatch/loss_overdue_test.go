@@ -13,7 +13,6 @@ import (
 
 func TestLease_V7EndsAlthoughEachTermIsShorter(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.cfg.StoresLeases = true
 		w.add(withLease)
 		run := w.takesWith(w.join("a", "job"), withShim)
 		for range 3 {
@@ -48,11 +47,9 @@ func TestLease_V7CountsAnewIfItMayHaveBegunAnew(t *testing.T) {
 			const epochKey = 17
 			w.damageNotes(store.NoteCheckpoint, epochKey)
 		},
-		"other servers": func(w *world, _ identity.ActorID, _ journal.Run) { w.cfg.StoresLeases = false },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
-				w.cfg.StoresLeases = true
 				a := w.join("a", "job")
 				w.add(withLease)
 				run := w.takesWith(a, withShim)

@@ -178,8 +178,8 @@ func (s *queueState) wakeFollower(e *store.Entry) bool {
 }
 
 // putBehindHolder puts the picked run e back if a node has another run with its unique text, and reports whether it has
-// done so. That happens if e has followed a run that was canceled while it followed that one, or if a dispatcher of
-// release 0.5.0 has dropped the field Follows.
+// done so. That happens if e has followed a run that was canceled while it followed that one, or if its stored
+// entry lacks the field Follows.
 func (s *queueState) putBehindHolder(e *store.Entry) bool {
 	for _, id := range s.uniques.runs[uniqueKeyOf(&e.Record.Run)] {
 		if id != e.ID() && s.assigned.has(id) && s.uniques.followers[id] == nil {

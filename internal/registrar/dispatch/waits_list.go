@@ -223,7 +223,7 @@ func (wt *waitTable) keepList(t target) {
 		return
 	}
 	l.storedAt = wt.round.now
-	// Every release serves a note of this kind as a record, and lets it expire.
+	// The history serves a note of this kind as a record, and lets it expire.
 	record := queue.ListRecord(l.members, t.owner)
 	wt.round.write(&store.Entry{Note: &store.Note{
 		ID: record.Run.ID, Kind: store.NoteAttempt, Owner: t.owner, Data: queue.Marshal(record), Revision: wt.round.clockRevision(),

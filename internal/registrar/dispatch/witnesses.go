@@ -12,7 +12,7 @@ const (
 	// {answerWithin} more for a node that does not answer. A node that is back later shows a rollback only then.
 	reconnectWithin = 3 * time.Second
 	answerWithin    = 2 * time.Second
-	// askFor is how long a node is asked for its position. One of release 0.5.0 never answers.
+	// askFor is how long a node is asked for its position.
 	askFor = 10 * time.Second
 )
 

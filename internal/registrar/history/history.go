@@ -42,9 +42,8 @@ type Config struct {
 	Fork     identity.UUID
 	// Machines is that of [dispatch.Config].
 	Machines dispatch.Machines
-	// StoresLeases and Traces are those of [dispatch.Config], too.
-	StoresLeases bool
-	Traces       trace.TracerProvider
+	// Traces is that of [dispatch.Config], too.
+	Traces trace.TracerProvider
 	// IsServer reports whether a node is that of a server, and so may read all runs. It is nil if all nodes may.
 	IsServer func(identity.NodeID) bool
 	// IsTemporary says that the directory of Store does not outlast the machine.

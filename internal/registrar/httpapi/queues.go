@@ -30,7 +30,7 @@ func queuesOperation() huma.Operation {
 func (s *Server) listQueues(ctx context.Context, _ *struct{}) (*answer[Queues], error) {
 	switch status, err := s.queue.status(ctx, queue.AnswerTimeout); {
 	case errors.Is(err, queue.ErrNoQueue):
-		return nil, web.Problemf(http.StatusNotImplemented, "old-registrars", "%v", err)
+		return nil, web.Problemf(http.StatusNotImplemented, "no-queue", "%v", err)
 	case err != nil:
 		return nil, web.Problemf(http.StatusServiceUnavailable, "no-dispatcher", "%v", err).WithRetry(2)
 	default:

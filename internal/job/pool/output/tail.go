@@ -94,7 +94,7 @@ func (t *Tail) Share() {
 func (t *Tail) take(line []byte) (rest []byte, job string, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	// Old worker libraries write no marks, so their lines count for the latest job.
+	// A worker need not write marks. Its lines then count for the latest job.
 	job = cmp.Or(t.marked, t.job)
 	// Without a secret, the process writes no marks.
 	if t.Secret != "" {

@@ -77,7 +77,7 @@ func (f *farm) wantOneCancel(all []sdktrace.ReadOnlySpan, client telemetry.Carri
 	}
 }
 
-// Managers of the previous release refuse an argument with a field that they do not know.
+// The span travels with the call.
 func TestCancellation_doesNotEncodeItsSpan(t *testing.T) {
 	t.Parallel()
 	data, err := value.Marshal(runs.Cancellation{Span: telemetry.Carrier{1}})

@@ -63,32 +63,21 @@ func (m *Manager) workAtEntity(r *run, _ *cluster.Portal, spec *job.Spec) answer
 
 // tryEntity does r at the entity p, unless waiting is done first. hasMoved says that p ends, and has run nothing.
 func (m *Manager) tryEntity(waiting context.Context, r *run, p *cluster.Portal, endpoint *goworker.Endpoint, spec *job.Spec) (a answer, hasMoved bool) {
-	var s goworker.Slot
-	if endpoint != nil {
-		s = m.openSlot(p, spec.Wanted())
-		defer context.AfterFunc(waiting, s.Revoke)()
-	}
+	s := m.openSlot(p, spec.Wanted())
+	defer context.AfterFunc(waiting, s.Revoke)()
 	m.mu.Lock()
 	// The run keeps its name. That of the actor may also have the owner, and would lead a retry to another entity.
 	r.Run.Actor.UUID, r.Run.Actor.Node = p.ID().UUID, p.ID().Node
 	if !r.state.isFinal() { // Otherwise the stop of the node has ended the run.
 		m.outbox.addBegin(r)
 	}
-	if endpoint != nil {
-		r.assignment.worker = s
-		r.inGo.IsTask, r.inGo.Grace = endpoint.IsTask, endpoint.Grace
-		r.deployWait = r.assignment.waiting.Rules(goPolicy(endpoint)).DeployWait
-	}
+	r.assignment.worker = s
+	r.inGo.IsTask, r.inGo.Grace = endpoint.IsTask, endpoint.Grace
+	r.deployWait = r.assignment.waiting.Rules(goPolicy(endpoint)).DeployWait
 	m.mu.Unlock()
-	if endpoint != nil {
-		a = m.workInSlot(r, p, spec)
-		isEnding := errors.Is(a.err, cluster.ErrNotFound) || errors.Is(a.err, cluster.ErrDraining)
-		hasMoved = isEnding && a.isRefusal() && !s.Report().HasBegun
-	} else { // Nothing reports the begin of a function, so the run counts as queued for as long as it could be refused.
-		defer time.AfterFunc(timeoutOf(spec), func() { r.stop(timeoutCause(spec)) }).Stop()
-		m.noteTaken(r)
-		a = m.work(r, p, spec)
-	}
+	a = m.workInSlot(r, p, spec)
+	isEnding := errors.Is(a.err, cluster.ErrNotFound) || errors.Is(a.err, cluster.ErrDraining)
+	hasMoved = isEnding && a.isRefusal() && !s.Report().HasBegun
 	// No other actor could take the run, so a missing endpoint counts like an argument that does not fit.
 	if errors.Is(a.err, cluster.ErrNoEndpoint) {
 		a.IsMismatch = a.IsMismatch || a.isRefusal()
@@ -118,8 +107,8 @@ func (m *Manager) limitWait(r *run) (_ context.Context, stop func()) {
 // errNoEntity returns a run to the queue, which costs no attempt.
 var errNoEntity = job.Refuse(job.CodeBusy, errors.New("its entity is not available"))
 
-// awaitEntity returns the entity of r, which it starts in the name of the run's owner if need be. The endpoint is nil if
-// the entity's node is of release 0.5.0, and so has no slots. The error is errNoEntity if a later try may succeed.
+// awaitEntity returns the entity of r, which it starts in the name of the run's owner if need be. The error
+// is errNoEntity if a later try may succeed.
 //
 // The node remembers where an entity ran, also after its end. With isUncached, the search does not rely on that.
 func (m *Manager) awaitEntity(waiting context.Context, r *run, spec *job.Spec, isUncached bool) (p *cluster.Portal, endpoint *goworker.Endpoint, err error) {

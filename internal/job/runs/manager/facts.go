@@ -37,9 +37,8 @@ func refused(err error) answer { return answer{err: err, looksRefused: true} }
 
 // isRefusal reports whether the actor has done nothing. The error of a handler proves nothing, even if it looks so.
 func (a *answer) isRefusal() bool {
-	hasWish := a.NoRetry || a.RetryIn > 0 // Nodes of release 0.6.0 give no other sign of a handler's error.
 	isStopped := a.Stop != nil || a.IsLate
-	isOfHandler := a.HasFailed || hasWish || isStopped
+	isOfHandler := a.HasFailed || isStopped
 	return a.looksRefused && !isOfHandler
 }
 

@@ -23,7 +23,7 @@ import (
 
 const describeActor = cluster.Func[identity.UUID, goworker.Description](goworker.DescribeEndpoint)
 
-// describe returns what a Go actor declares. That is empty for pools and entities, and for nodes of release 0.5.0.
+// describe returns what a Go actor declares. That is empty for pools and entities.
 func (c *actorCatalog) describe(ctx context.Context, actor identity.ActorID) (goworker.Description, error) {
 	if c.enforcer(actor.UUID) != nil || leases.IsEntity(actor.Name) {
 		return nil, nil
@@ -42,15 +42,12 @@ func (c *actorCatalog) describe(ctx context.Context, actor identity.ActorID) (go
 	return d, nil
 }
 
-// describeEndpoint returns what one endpoint of p declares, without a cache. It is nil for a node of release 0.5.0, and zero
+// describeEndpoint returns what one endpoint of p declares, without a cache. It is zero
 // if the endpoint or the actor is missing, which the call will then say. isDeclared is true only if p has the endpoint.
 func describeEndpoint(ctx context.Context, p *cluster.Portal, name string) (_ *goworker.Endpoint, isDeclared bool, _ error) {
 	probing, end := refusals.Probing(ctx)
 	defer end()
 	d, err := describeActor.Call(probing, p, p.ID().UUID)
-	if p.Refused(err, cluster.ErrNoEndpoint) {
-		return nil, false, nil
-	}
 	return cmp.Or(d[name], new(goworker.Endpoint)), d[name] != nil, err
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/simcluster"
 )
 
-// withoutSlots makes the manager treat its actor like one on a node of release 0.5.0.
+// withoutSlots makes the manager treat its actor like one that describes no endpoints.
 func (w *world) withoutSlots() { w.manager.actors.endpoints.addDescription(w.actor.ID().UUID, nil) }
 
 func TestSlot_isAwaitedByAStartWithoutTheQueue(t *testing.T) {

@@ -101,12 +101,12 @@ func TestLease_isTheFirstThatIsSet(t *testing.T) {
 		{0, runopt.NeverLost, c, "g", 0},
 		{runopt.NeverLost, b, c, "g", 0},
 	} {
-		for _, isOld := range []bool{false, true} {
+		for _, lacksLimits := range []bool{false, true} {
 			s := &shim{lostAfter: tc.function}
 			inWorld(t, Limits{}, func(w *world) {
 				spec := job.Spec{Endpoint: "count", Arg: []byte("20"), Options: runopt.Options{LostAfter: tc.run, Group: tc.group, Timeout: time.Hour}}
 				d := w.offerSpec(spec, func(d *dispatcher) {
-					if isOld { // Release 0.4 assigns runs without limits.
+					if lacksLimits { // A stored entry may have none.
 						d.waiting.Limits = nil
 					}
 				})

@@ -127,10 +127,9 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 			facts{answer: crossed(byNode, own, attempt.Facts{HasFailed: true, NoRetry: true}), stop: byNode, isNodeStop: true}, "error, final",
 		},
 
-		"cancel at 0.6.0":  {facts{answer: crossed(byOmar, own, attempt.Facts{}), stop: byOmar, isCanceled: true, isReplaced: true}, "canceled omar, replaced, final"},
-		"drain at 0.6.0":   {facts{answer: crossed(byNode, own, attempt.Facts{}), stop: byNode, isNodeStop: true}, "canceled node, drained"},
-		"a wish at 0.6.0":  {facts{answer: answer{Facts: later, err: busy, looksRefused: true}}, "error, again in 1m0s"},
-		"cancel and drain": {facts{answer: sent(byNode, attempt.Facts{}), stop: byNode, isNodeStop: true, isCanceled: true}, "canceled node, final"},
+		"cancel without facts": {facts{answer: crossed(byOmar, own, attempt.Facts{}), stop: byOmar, isCanceled: true, isReplaced: true}, "canceled omar, replaced, final"},
+		"drain without facts":  {facts{answer: crossed(byNode, own, attempt.Facts{}), stop: byNode, isNodeStop: true}, "canceled node, drained"},
+		"cancel and drain":     {facts{answer: sent(byNode, attempt.Facts{}), stop: byNode, isNodeStop: true, isCanceled: true}, "canceled node, final"},
 
 		"cancel at the actor, then the timeout": {facts{answer: crossed(timeout, own, attempt.Facts{Stop: byOmar, IsLate: true}), stop: timeout}, "canceled omar"},
 		"cancel by the actor's program":         {facts{answer: sent(own, attempt.Facts{Stop: byHost})}, "canceled host"},

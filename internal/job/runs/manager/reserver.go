@@ -332,7 +332,7 @@ func (r *reserver) checkServes(endpoint string) error {
 	return r.consumer.actors.endpoints.check(ctx, r.actor, endpoint)
 }
 
-// queueTask is the endpoint at which a pool of any release lets one caller wait.
+// queueTask is the endpoint at which a pool lets one caller wait.
 const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
 
 // findWorker waits until the actor of r has room for a run, or the dispatcher stops announcing that runs wait for it. A

@@ -74,7 +74,7 @@ func (m *Manager) traceWait(a *assignment, until time.Time) {
 	job.TraceWait(tracer, a.waitParent, a.run.Actor.Name, a.run.Endpoint, from, until, telemetry.KeyRunID.String(a.run.ID.String()))
 }
 
-// attemptIDs returns the ids of the span of an attempt. Every node and every release must compute the same.
+// attemptIDs returns the ids of the span of an attempt. Every node must compute the same.
 func attemptIDs(run identity.UUID, number int) spanid.IDs {
 	ofRun := sha256.Sum256(run[:])
 	ofAttempt := sha256.Sum256(binary.AppendVarint(run[:], int64(number)))
