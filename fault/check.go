@@ -6,13 +6,13 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Check corrects what err claims about peer, which has just sent it. err is a [*Canceled] or a
+// checkClaims corrects what err claims about peer, which has just sent it. err is a [*Canceled] or a
 // [*RemoteError]. The last actor in its path must be peer or peer's node, the first must be the source, and
-// an error without relays must be peer's own. If Check changes anything, it records that in the Flaw of err.
+// an error without relays must be peer's own. If checkClaims changes anything, it records that in the Flaw of err.
 // Claims about other actors, including causes and members, cannot be checked.
 //
-// Check modifies err, so call it before err is shared.
-func Check(err error, peer identity.ActorID) {
+// checkClaims modifies err, so call it before err is shared.
+func checkClaims(err error, peer identity.ActorID) {
 	switch e := err.(type) { //nolint:errorlint // Unmarshal does not wrap its result.
 	case *Canceled:
 		check(&e.Source, &e.Path, &e.Elided, &e.Flaw, peer)

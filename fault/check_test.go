@@ -39,7 +39,7 @@ func TestCheck_I16_peersSpeakForThemselves(t *testing.T) {
 			&RemoteError{Source: tt.source, Path: tt.path},
 			&Canceled{Canceller: victim, Source: tt.source, Path: tt.path},
 		} {
-			Check(err, peer)
+			checkClaims(err, peer)
 			source, path, flaw := provenance(err)
 			if source != tt.wantSource || !reflect.DeepEqual(path, tt.wantPath) || (flaw != "") != tt.flawed {
 				t.Errorf("%s: %v, %v, %q; want %v, %v", name, source, path, flaw, tt.wantSource, tt.wantPath)
@@ -90,7 +90,7 @@ func TestCheck_I16_marksTravel(t *testing.T) {
 func TestCheck_I16_longPaths(t *testing.T) {
 	r := &RemoteError{Source: cast[0], Path: make([]identity.ActorID, maxPath)}
 	r.Path[0] = cast[0]
-	Check(r, cast[1])
+	checkClaims(r, cast[1])
 	if len(r.Path) != maxPath || r.Elided != 1 || r.Path[0] != cast[0] || r.Path[maxPath-1] != cast[1] {
 		t.Errorf("path %v, %d left out", r.Path, r.Elided)
 	}

@@ -145,8 +145,8 @@ func (c *Canceled) Is(target error) bool {
 	return target == context.Canceled || target == ErrMoved && c.isMove()
 }
 
-// isMove reports whether a node has asked for c so that the work goes on elsewhere. The texts are the only sign that all
-// releases send, so they must never change.
+// isMove reports whether a node has asked for c so that the work goes on elsewhere. The texts are the only sign that
+// travels with a cause, so they are a part of the protocol.
 func (c *Canceled) isMove() bool {
 	if c == nil || c.Canceller.UUID != c.Canceller.Node.UUID {
 		return false

@@ -17,13 +17,13 @@ func (t *Types) Unmarshal(data []byte) (error, error) {
 }
 
 // UnmarshalFrom decodes an error that came directly from peer; see [Types.Unmarshal] for the results. It does not trust
-// what peer claims about itself: it applies [Check], and makes peer the canceller of a cancel that has none.
+// what peer claims about itself: it applies [checkClaims], and makes peer the canceller of a cancel that has none.
 func (t *Types) UnmarshalFrom(data []byte, peer identity.ActorID) (error, error) {
 	err, e := t.unmarshal(data, peer)
 	if e != nil {
 		return nil, e
 	}
-	Check(err, peer)
+	checkClaims(err, peer)
 	return err, nil
 }
 

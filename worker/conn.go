@@ -69,15 +69,11 @@ func (c *Conn) Read() (*Frame, error) {
 // what a message costs in flow control.
 func (c *Conn) ReadSized() (f *Frame, size int, err error) {
 	f = new(Frame)
-	if size, err = c.ReadInto(f); err != nil {
+	if size, err = c.ReadDiverting(f, nil); err != nil {
 		return nil, 0, err
 	}
 	return f, size, nil
 }
-
-// ReadInto reads the next frame into f, which saves an allocation, and returns its size. The values of an earlier frame
-// stay valid.
-func (c *Conn) ReadInto(f *Frame) (size int, err error) { return c.ReadDiverting(f, nil) }
 
 // ReadDiverting reads the next frame into f and returns its size. It first offers the raw bytes to divert, unless that
 // is nil or they are few. f then has its other members. If divert reports true, f gets no Bytes, and those that divert

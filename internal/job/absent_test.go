@@ -3,6 +3,8 @@ package job_test
 import (
 	"context"
 	"errors"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,6 +47,28 @@ func TestRun_waitsForAnActorWhoseNodeRestarts(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A large argument goes ahead of its call, so a node that is dead has run nothing.
+func TestRun_withALargeArgumentLeavesADeadNode(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		length := cluster.Func[string, int]("length")
+		serve := length.Serve(func(_ context.Context, text string) (int, error) { return len(text), nil })
+		text := strings.Repeat("x", 2<<20)
+		dead := w.near.Portal(w.spawn("calc", serve).ID())
+		w.cluster.Kill(w.far)
+		ended := make(chan job.End, 1)
+		go func() { ended <- w.run(call("calc", "length", strconv.Quote(text))) }()
+		if _, err := length.Call(w.Context(), dead, text); !job.IsRefusal(dead, new(job.Spec), err) {
+			w.Errorf("%v does not prove that nothing has run", err)
+		}
+		w.far = w.cluster.Node("another")
+		other := w.spawn("calc", serve)
+		if end := <-ended; end.Err != nil || !end.Actor.Equal(other.ID()) {
+			w.Errorf("the job has ended on %v with %v, want a result of %v", end.Actor, end.Err, other.ID())
+		}
+	})
 }
 
 func TestSearch_reportsADeadlineThatFallsIntoTheLookup(t *testing.T) {

@@ -45,7 +45,7 @@ func (e closeReason) Error() string { return string(e) }
 func (closeReason) Unwrap() error { return fault.ErrClosed }
 
 // IsDrain reports whether a node requested the cancel c because it drains. It compares the text of the cause,
-// which is the only sign that all releases send.
+// because a cause from another node has no other sign. That text is a part of the protocol.
 func IsDrain(c *fault.Canceled) bool { return c.Reason() == string(errDrained) }
 
 // Drain prepares the node for its close. It deregisters the actors, refuses new work, and waits until no context runs

@@ -62,7 +62,7 @@ func FollowsDrain(ctx context.Context, err error) bool {
 }
 
 // AsDrained returns err, the error of an endpoint of a. If that only answers a drain, it returns the cancel with which the
-// drain would have ended the endpoint, so that metrics, runs and nodes of all releases see no failure.
+// drain would have ended the endpoint, so that metrics, runs and other nodes see no failure.
 func (a *Actor) AsDrained(err error) error {
 	if errors.Is(err, fault.ErrMoved) && AnswersDrain(a.background(), err) {
 		c := driver.NewCancel(a.node.ID, errDrained)

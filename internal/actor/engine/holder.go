@@ -28,8 +28,6 @@ func (n *Node) Holder(ctx context.Context, name string) (id identity.ActorID, er
 	}
 	uuid, _, err := n.Call(ctx, &Call{Actor: id, Endpoint: observe.HolderEndpoint, Arg: []byte(name)})
 	switch {
-	case IsRefusal(err, fault.ErrNotFound, identity.ActorID{Name: id.Node.Name, Node: id.Node}):
-		return id, fmt.Errorf("node %v holds the name %q, and is of an earlier release, which can cancel only actors; drain that node", id.Node, name)
 	case err != nil:
 		return id, fmt.Errorf("ask node %v, which holds the name %q: %w", id.Node, name, err)
 	case len(uuid) != len(id.UUID):

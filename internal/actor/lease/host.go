@@ -10,7 +10,7 @@ import (
 const sharedName = "shared voter "
 
 const (
-	// hostLease is how long a host answers after it has sent a write (rule 21). All releases must agree on it.
+	// hostLease is how long a host answers after it has sent a write (rule 21). It is a part of the protocol.
 	hostLease = 3 * time.Second
 	// renewPause and watchPause are the times between two reads of a host, and of another copy.
 	renewPause = 500 * time.Millisecond

@@ -19,8 +19,8 @@ func (r Realm) prefix() string {
 // Reports is where each server publishes its [Report], as JSON.
 func (r Realm) Reports() string { return r.prefix() + "reports" }
 
-// Warnings is where a failing server publishes the ID of its broker, for one of the [Groups]. The brokers of all
-// releases let nodes subscribe to "reg.name.*", whose other subjects end with a hash.
+// Warnings is where a failing server publishes the ID of its broker, for one of the [Groups]. Brokers
+// let nodes subscribe to "reg.name.*", whose other subjects end with a hash.
 func (r Realm) Warnings(group int) string { return r.prefix() + "name.failing-" + strconv.Itoa(group) }
 
 // Questions is where a node asks the server with that broker for its verdict.
