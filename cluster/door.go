@@ -66,6 +66,11 @@ func (d nodeDoor) Answers(ctx context.Context, node identity.NodeID) bool {
 	return d.node.engine.Registry.Internal(door.Key{}).Answers(ctx, node.UUID)
 }
 
+// AwaitAdmission returns an error if the registrars refuse the node for its protocol. It may be called once.
+func (d nodeDoor) AwaitAdmission(ctx context.Context) error {
+	return d.node.engine.Registry.Internal(door.Key{}).AwaitAdmission(ctx)
+}
+
 // Go runs f in a goroutine for which Close waits. Its ctx ends when the node closes.
 func (d nodeDoor) Go(f func(context.Context)) { d.node.engine.Go(f) }
 

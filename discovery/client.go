@@ -79,6 +79,8 @@ type Client struct {
 	sendDeadline time.Time // when sendLoop starts to drop after Close; used only by sendLoop
 	closeOnce    sync.Once
 	closeErr     error
+	admitted     chan struct{} // is signaled when a registrar has acknowledged, or the broker knows none
+	logRefusal   sync.Once
 
 	mu             sync.Mutex // guards all below
 	closed         bool
@@ -95,7 +97,7 @@ type Client struct {
 	ackTimer       ackTimer    // when requestAck sends the head
 
 	staysListed  func(actor identity.UUID) bool // set while draining; see DrainExcept
-	incompatible error                          // set while a registrar reports that it cannot read our version
+	incompatible error                          // set while a registrar refuses this node for its protocol
 	guestAddr    string                         // the node's address in the ring, if that was full; see OpenRingPort
 
 	snapshotsFor []string // subjects for which a snapshot of several parts is under way
@@ -122,6 +124,7 @@ func Join(ctx context.Context, cfg ClientConfig) (*Client, error) {
 		head:      head{Node: cfg.Node, Epoch: epoch, Release: release.Version},
 		log:       newNodeLog(),
 		pacer:     newPacer(cfg.Node.UUID),
+		admitted:  make(chan struct{}, 1),
 		outbox:    make(chan outMsg, maxOutbox),
 		lookups:   lookups{view: newView(cfg.Node), flights: make(map[string]*flight)},
 	}
@@ -171,14 +174,14 @@ func (c *Client) serve(_, reply string, data []byte) {
 	if reply != "" && !c.subjects.MayAnswer(reply, c.cfg.Node.UUID) {
 		return // No registrar uses such a subject.
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if err != nil {
-		if answer := incompatibleReply(err); answer != nil {
-			c.enqueue(reply, "", answer)
+		if answer := refusalFor(err); answer != nil && reply != "" {
+			_ = c.cfg.Bus.Publish(reply, "", answer) // If it is lost, the next message gets the same answer.
 		}
 		return
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch m.Kind {
 	case kindProbe:
 		// A draining node has an empty log, so it denies all its actors, and other nodes stop finding them.

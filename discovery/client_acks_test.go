@@ -1,9 +1,7 @@
 package discovery
 
 import (
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -66,28 +64,6 @@ func TestAckTracker_A04_slowestRegistrarCounts(t *testing.T) {
 	if len(c.acked) != maxAckers || c.lowest() != 5 {
 		t.Errorf("%d are remembered, all have %d", len(c.acked), c.lowest())
 	}
-}
-
-// Without TakesMore, a program of 0.6.0 would keep to a quarter of the limit of actors.
-func TestRegistrar_acknowledgmentsSayThatItTakesMore(t *testing.T) {
-	inBubble(t, func(w *world) {
-		w.fresh()
-		n := w.node("n")
-		var takesMore atomic.Bool
-		_, err := w.attach().Subscribe(n.subjects.Ack(n.id.UUID), "", func(_, _ string, data []byte) {
-			if m, err := decodeMessage(data); err == nil && m.Kind == kindAck {
-				takesMore.Store(m.TakesMore)
-			}
-		})
-		if err != nil {
-			w.Fatal(err)
-		}
-		n.register("bob")
-		synctest.Wait()
-		if !takesMore.Load() {
-			w.Error("no acknowledgment has TakesMore")
-		}
-	})
 }
 
 // A node that has just started also waits for all registrars, although it has heard only one of them.

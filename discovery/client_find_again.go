@@ -12,7 +12,7 @@ import (
 )
 
 // findAgain calls find for as long as that finds nothing, until node is gone or denies that it has registered an actor
-// with the name. A node of release 0.6.0 always denies it. Its actors wait for their registration.
+// with the name.
 func (c *Client) findAgain(ctx context.Context, name string, node identity.UUID, find func() error) error {
 	begun := time.Now()
 	probe := &message{Kind: kindProbe, Node: node, Name: name}

@@ -66,7 +66,7 @@ func (c *Client) readAll(ctx context.Context, name string, known []Entry, answer
 // newQuery returns the request for the differences to known, from a bucket on. Has tells the registrar that this node
 // reads doubtful answers.
 func (c *Client) newQuery(name string, known []Entry, from uint8) *message {
-	return &message{Kind: kindQuery, Name: name, Has: true, Node: c.cfg.Node.UUID, Diff: newDiff(known, from)}
+	return &message{Kind: kindQuery, Name: name, Node: c.cfg.Node.UUID, Diff: newDiff(known, from)}
 }
 
 // others returns the actors of found that are on other nodes, because this node knows its own better. It accepts only

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // OpenRingPort opens the node's port in the ring of all processes, which the caller must close. The node joins the
@@ -65,7 +66,7 @@ func FindRing(ctx context.Context, bus Bus, realm string) ([]string, error) {
 func askRing(ctx context.Context, bus Bus, s subjects, applicant identity.UUID) (none seedsMessage, err error) {
 	ctx, stop := context.WithTimeout(ctx, queryWait)
 	defer stop()
-	data, err := bus.Request(ctx, s.Ring(), marshal(seedsMessage{Version: wireVersion, Applicant: applicant}))
+	data, err := bus.Request(ctx, s.Ring(), marshal(seedsMessage{Version: release.Protocol, Applicant: applicant}))
 	if err != nil {
 		return none, err
 	}
@@ -73,7 +74,7 @@ func askRing(ctx context.Context, bus Bus, s subjects, applicant identity.UUID) 
 	if err := unmarshal(data, &answer); err != nil {
 		return none, err
 	}
-	if !canRead(answer.Version) || len(answer.Addrs) > maxSeeds {
+	if answer.Version != release.Protocol || len(answer.Addrs) > maxSeeds {
 		return none, fmt.Errorf("an answer of version %d with %d addresses", answer.Version, len(answer.Addrs))
 	}
 	// The caller will dial these addresses, so each must be a host and a port.

@@ -15,7 +15,7 @@ const (
 
 	// reasonUnlisted is why an actor has ended that a snapshot lacks.
 	reasonUnlisted = "not in its node's log any more"
-	// reasonStopping is why nodes of all releases cancel their actors when they close without a drain.
+	// reasonStopping is why nodes cancel their actors when they close without a drain.
 	reasonStopping = "the node is stopping"
 )
 

@@ -82,8 +82,7 @@ func (c *core) handleQuery(now time.Time, in input) { c.tryAnswer(now, postponed
 
 // tryAnswer answers a query or postpones it. Live actors with the name are reported at once. It answers that there
 // is no such actor only if the registry is settled (see isUnsettled) and no suspect instance has one. Otherwise the
-// answer is answerDoubtful: at once if the registry is settled, and else after postponeTimeout. Older nodes
-// cannot read that state. Their queries wait for the timeout and then get no answer.
+// answer is answerDoubtful: at once if the registry is settled, and else after postponeTimeout.
 func (c *core) tryAnswer(now time.Time, q postponed) {
 	m := &message{Kind: kindAnswer, Has: c.isExpected(now, q.Name)}
 	// A newer actor may be on a node that has not been heard yet, so the client must not cache the answer as fresh.
@@ -98,14 +97,10 @@ func (c *core) tryAnswer(now time.Time, q postponed) {
 	default: // No live actor has the name. Decide whether it is safe to say so.
 		isUnsettled := c.isUnsettled(now, q.Name)
 		if m.Found = c.newest(c.slotsOn(StateSuspect, q.Name)); isUnsettled || len(m.Found) > 0 {
-			readsDoubtful := q.Has // See kindQuery.
-			switch timedOut := now.Sub(q.since) >= postponeTimeout; {
-			case !timedOut && (isUnsettled || !readsDoubtful):
+			if isUnsettled && now.Sub(q.since) < postponeTimeout {
 				if len(c.postponed) < maxPostponed {
 					c.postponed = append(c.postponed, q)
 				}
-				return
-			case !readsDoubtful:
 				return
 			}
 			m.State = answerDoubtful

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// query sends a query for bob. Older nodes do not understand a doubtful answer.
-func (b *bench) query(understands bool) {
-	b.step(input{message: &message{Kind: kindQuery, Name: "bob", Has: understands}, reply: "answer"})
+// query sends a query for bob.
+func (b *bench) query() {
+	b.step(input{message: &message{Kind: kindQuery, Name: "bob"}, reply: "answer"})
 }
 
 // publishLast delivers the last operation of a.
@@ -47,24 +47,16 @@ func TestCore_noNegativeAnswerForASuspectNode(t *testing.T) {
 	a := newAuthor(1)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	b.publishLast(a)
-	b.query(true)
+	b.query()
 	b.wantAnswer("the node is up", 0, 1)
 	b.reportFailure(a)
 	b.failProbe(a, true, sourceBrokers)
 	b.wantState("it does not answer", a, StateSuspect)
 	b.take()
-	b.query(true)
-	b.wantAnswer("a node that understands", answerDoubtful, 1)
-	b.query(false)
-	for range 12 { // An older node would take a doubtful answer for a negative one.
-		b.wantNoAnswer("a node of the release before")
-		b.pass(100 * time.Millisecond)
-	}
-	if n := len(b.postponed); n > 0 {
-		t.Errorf("%d queries still wait", n)
-	}
-	b.query(false)
+	b.query()
+	b.wantAnswer("the node is suspect", answerDoubtful, 1)
 	b.heartbeat(a)
+	b.query()
 	b.wantAnswer("it is heard again", 0, 1)
 }
 
@@ -72,20 +64,20 @@ func TestCore_noNegativeAnswerForASuspectNode(t *testing.T) {
 func TestCore_noNegativeAnswerWhileBehind(t *testing.T) {
 	b := newBench(t, 0)
 	b.pass(reconnectTime)
-	b.query(true)
+	b.query()
 	b.wantAnswer("no actor exists", 0, 0)
 	a := newAuthor(1)
 	a.write(op{Actor: testUUID('a', 1), Name: "bob"})
 	b.heartbeat(a)
 	b.take()
-	b.query(true)
+	b.query()
 	b.wantNoAnswer("something is missing")
 	b.publishLast(a)
 	b.wantAnswer("it has arrived", 0, 1)
 
 	a.write(op{Actor: testUUID('a', 2), Name: "eve"})
 	b.heartbeat(a) // The operation itself never arrives.
-	b.step(input{message: &message{Kind: kindQuery, Name: "joe", Has: true}, reply: "answer"})
+	b.step(input{message: &message{Kind: kindQuery, Name: "joe"}, reply: "answer"})
 	b.take()
 	for range 10 {
 		b.pass(100 * time.Millisecond)
@@ -96,7 +88,7 @@ func TestCore_noNegativeAnswerWhileBehind(t *testing.T) {
 		b.heartbeat(a)
 	}
 	b.take()
-	b.step(input{message: &message{Kind: kindQuery, Name: "joe", Has: true}, reply: "answer"})
+	b.step(input{message: &message{Kind: kindQuery, Name: "joe"}, reply: "answer"})
 	b.wantAnswer("one broken node does not leave all in doubt", 0, 0)
 }
 

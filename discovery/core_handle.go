@@ -122,7 +122,7 @@ func (c *core) handleUpdate(now time.Time, in input) {
 // node waits for an acknowledgment from each.
 func (c *core) ack(reply string, h head) {
 	_, alive := c.registrars.count()
-	c.publish(reply, "", &message{Kind: kindAck, Node: c.id, Update: &update{Head: h}, State: uint8(min(alive, maxAckers)), TakesMore: true})
+	c.publish(reply, "", &message{Kind: kindAck, Node: c.id, Update: &update{Head: h}, State: uint8(min(alive, maxAckers))})
 }
 
 // headGossipInterval is the shortest time between two broadcasts of one instance's head.

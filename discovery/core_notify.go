@@ -34,7 +34,7 @@ func (c *core) notifyNodes(e Event) {
 			})
 		}
 	case EventReset:
-		if e.isSnapshot { // Nodes of all releases look their names up again when an instance is back.
+		if e.isSnapshot { // Nodes look their names up again when an instance is back.
 			c.notifyState(e, nodeBack)
 			if inst := c.instances[e.Node.UUID]; inst != nil && inst.isSuspect() {
 				c.notifyState(e, nodeSuspect)
@@ -62,15 +62,7 @@ func (c *core) notifyGone(e Event) {
 func (c *core) flushGone() {
 	gone := slices.DeleteFunc(c.gone, func(id identity.UUID) bool { return c.instances[id] != nil && !c.hasTombstone(id) }) // It is back.
 	c.gone, c.hasSentGone = nil, false
-	if len(gone) == 0 {
-		return
-	}
-	size := maxGone
-	mayBeEarlier := func(inst *instance) bool { return inst.pace == nil && !c.hasTombstone(inst.head.Node.UUID) }
-	if slices.ContainsFunc(c.list, mayBeEarlier) { // Nodes of earlier releases read only one instance.
-		size = 1
-	}
-	for ids := range slices.Chunk(gone, size) {
+	for ids := range slices.Chunk(gone, maxGone) {
 		c.publish(c.subjects.Node(), "", &message{Kind: kindNode, Node: ids[0], Others: ids[1:], State: nodeGone})
 	}
 }
@@ -82,7 +74,6 @@ func (c *core) notifyState(e Event, state uint8) {
 	case !e.isMinor, len(c.list) < largeCluster, inst != nil && len(inst.log.slots) > maxNotifiedNames:
 		c.publish(c.subjects.Node(), "", &message{Kind: kindNode, Node: e.Node.UUID, State: state})
 	case inst != nil: // Otherwise it has left, and never had an actor.
-		// Nodes of earlier releases ignore the state, and look the name up again.
 		for _, s := range slices.CompactFunc(inst.sorted(), func(a, b *slot) bool { return a.name == b.name }) {
 			c.publish(c.subjects.Name(s.name), "", &message{Kind: kindName, Name: s.name, Node: e.Node.UUID, State: state})
 		}

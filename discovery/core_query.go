@@ -49,12 +49,11 @@ type NodeRecord struct {
 	Behind   bool            `json:"behind"`             // the registrar lacks some of the node's registrations
 
 	// Draining is set if the node has said that it takes no more work. That does not change its
-	// State. Nodes and registrars of older releases never set it.
+	// State.
 	Draining bool `json:"draining,omitempty"`
 	// GuestAddr is where the node answers pings of the ring, if that had no room for it. Otherwise it is empty.
 	GuestAddr string `json:"-"`
-	// Version is the version of Tandem that the node runs. It is empty if the node, or the registrar that has
-	// heard it, is of a release before 0.4.0.
+	// Version is the version of Tandem that the node runs.
 	Version string `json:"version,omitempty"`
 }
 

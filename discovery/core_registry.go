@@ -191,12 +191,11 @@ func (r *registry) observe(now time.Time, h head, heard bool) *instance {
 		return nil // An instance never changes its epoch, so the head is not genuine.
 	}
 	inst.head.Inc = max(inst.head.Inc, h.Inc)
-	// Draining and Release never reset, because older registrars gossip heads without them.
+	// Draining never resets, because a head from before the drain may arrive late.
 	if h.Draining && !inst.head.Draining {
 		inst.head.Draining = true
 		r.emit(now, Event{Type: eventNodeDraining, Node: inst.head.Node})
 	}
-	inst.head.Release = cmp.Or(inst.head.Release, h.Release)
 	if ts, ok := r.tombstones[id]; ok && ts.Inc < inst.head.Inc {
 		r.liftTombstone(now, inst, heard)
 	}

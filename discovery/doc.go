@@ -98,8 +98,8 @@
 //  22. Pacing. From 128 instances on, registrars offer nodes to send each heartbeat to only one of them, in turn.
 //     The interval grows with the cluster, to 2 s from 512 instances on, unless rule 21 applies. Each heartbeat says
 //     when its receiver gets the next, and silence counts from then. So no registrar relies on another to hear a
-//     node. One that suspects a paced instance asks the others to probe it. No node is paced while a registrar is of
-//     an earlier release, or gets no reports of closed connections. A paced instance whose probes time out is
+//     node. One that suspects a paced instance asks the others to probe it. No node is paced while a registrar
+//     gets no reports of closed connections. A paced instance whose probes time out is
 //     evicted 10 s after its last heartbeat to any registrar, whether or not a broker still sees it. Until then, a
 //     registrar that saw such a timeout vetoes the eviction by one that did not.
 //  23. Lost brokers. If an instance vanishes from the brokers while more than three are failing, and neither a broker
@@ -110,6 +110,8 @@
 //     registrars their pulls, with growing pauses. From 128 instances on, the ring admits no more nodes. While a tenth
 //     of these instances were late within 10 s, a registrar probes only four at a time, besides suspect ones and those
 //     that were restarted or whose end was reported.
+//  25. Protocol. A node or a registrar with another number of the protocol is never a member or in the registry. A
+//     registrar answers its messages with a refusal, and logs it once for all of its starts.
 //
 // # How a death is noticed
 //
@@ -162,6 +164,7 @@
 //	registrar.go         start and stop; registrar_config.go has the settings
 //	registrar_loop.go    the loop around the core
 //	registrar_probe.go   the probe itself, and the broker's reports of closed connections
+//	registrar_refusal.go the processes of another protocol; gossip_scout.go looks for such registrars before a start
 //	registrar_state.go   what is saved over a restart
 //	registrar_items.go   what nodes list and watch; registrar_directory.go serves it
 //	group*.go            one memberlist, on which both gossip groups are built
@@ -169,7 +172,6 @@
 //	ring*.go             the ring of all processes, its guests, and which nodes may join it
 //
 // To add a kind of message, add a constant to wire_message.go and validate its fields in message.check. Then handle it
-// in core_handle.go for registrars, or in Client.serve for nodes. The linter lists every switch that lacks it. Older
-// releases ignore unknown kinds and fields, so the version does not change. A node may send a new kind one release
-// after registrars can read it.
+// in core_handle.go for registrars, or in Client.serve for nodes. The linter lists every switch that lacks it. Processes
+// ignore unknown kinds and fields, so the number of the protocol stays.
 package discovery

@@ -12,6 +12,18 @@ import (
 )
 
 // Internal is the door for the other packages of Tandem. Programs cannot call it.
+func Internal(door.Key) packageDoor { return packageDoor{} }
+
+// A packageDoor has what internal packages need without a client or a registrar.
+type packageDoor struct{}
+
+// CheckPeers returns a [*release.Mismatch] if a registrar with cfg would meet only registrars of another protocol. It
+// takes until all have answered or ctx is done, and they do not notice it.
+func (packageDoor) CheckPeers(ctx context.Context, cfg RegistrarConfig) error {
+	return checkPeers(ctx, cfg)
+}
+
+// Internal is the door for the other packages of Tandem. Programs cannot call it.
 func (c *Client) Internal(door.Key) clientDoor { return clientDoor{c} }
 
 // A clientDoor has what internal packages need of a client.
@@ -23,6 +35,10 @@ func (d clientDoor) Incarnation() uint64 {
 	defer d.client.mu.Unlock()
 	return uint64(d.client.head.Inc)
 }
+
+// AwaitAdmission returns an error if registrars refuse the node for its protocol, and none accepts it. It waits briefly
+// for the answers to its first heartbeat.
+func (d clientDoor) AwaitAdmission(ctx context.Context) error { return d.client.awaitAdmission(ctx) }
 
 // RegisterSoon is [Client.Register] without the wait. Registrars refuse no entry of a log, and they fetch a lost one
 // after the next heartbeat. So if there is no error now, there will be none.
@@ -50,12 +66,20 @@ func (d registrarDoor) Troubles() (degraded, unsaved error) {
 	return degraded, unsaved
 }
 
+// Refused returns why the registrar refuses each process of another protocol, by a description like "node a".
+func (d registrarDoor) Refused() map[string]error { return d.registrar.refused() }
+
+// RefusedNodes returns the instances of another protocol that the registrar hears, or has heard a few minutes ago.
+func (d registrarDoor) RefusedNodes() map[identity.UUID]bool {
+	return d.registrar.refusals.awaited(time.Now())
+}
+
 // EachNode calls f for each instance that the registrar lists, in no order.
-func (d registrarDoor) EachNode(f func(node identity.NodeID, version string, isEvicted bool)) {
+func (d registrarDoor) EachNode(f func(node identity.NodeID, isEvicted bool)) {
 	r := d.registrar
 	r.onLoop(func() {
 		for _, inst := range r.core.list {
-			f(inst.head.Node, inst.head.Release, r.core.registry.state(inst) == StateEvicted)
+			f(inst.head.Node, r.core.registry.state(inst) == StateEvicted)
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/trust/serverlist"
 )
 
@@ -27,7 +28,7 @@ const (
 	// works around a bug in memberlist 0.7, whose queue restarts its numbering whenever it is empty, even in the
 	// middle of a round. Two broadcasts of equal length can then get the same number, and one is lost.
 	ballastSize = 64 << 10
-	// maxRoute limits the bytes of a route, so that it fits with the longest name into memberlist's 512 bytes of
+	// maxRoute limits the bytes of a route, so that it fits with the longest name and version into memberlist's 512 bytes of
 	// metadata.
 	maxRoute = 200
 	// maxSends limits the messages and snapshots queued for one member. Further ones are dropped, and the member
@@ -41,14 +42,15 @@ const (
 
 // A gossipHost is the registrar on whose behalf a [gossipGroup] takes part in the group.
 type gossipHost struct {
-	ID      identity.UUID // new for each start
-	Name    string
-	Realm   string
-	Release string   // its version of Tandem
-	Peers   []string // addresses of other registrars, saved before a restart
-	Logger  *slog.Logger
+	ID     identity.UUID // new for each start
+	Name   string
+	Realm  string
+	Peers  []string // addresses of other registrars, saved before a restart
+	Logger *slog.Logger
 	// Receive gets each valid message from another registrar, whose id is in m.From. It must not block.
 	Receive func(m *message)
+	// Refuse gets each registrar of another protocol that tries to be a member. It must not block.
+	Refuse func(b release.Build, process string)
 	// State returns the message for the next state exchange. It may block.
 	State func() *message
 	// Servers returns the list of servers. It may be nil.
@@ -63,14 +65,13 @@ type gossipGroup struct {
 	group
 	host         gossipHost
 	done         context.Context                  // stops the delivery of queued messages
-	meta         []byte                           // name and route
+	meta         []byte                           // see memberMeta
 	queue        *memberlist.TransmitLimitedQueue // pending broadcasts, at most two per instance
 	configured   []string                         // the seeds from the configuration
 	lastSeeds    []string                         // see followSeeds
 	searchFailed atomic.Bool                      // the last search found no other registrar
 
 	dropped, malformed atomic.Uint64 // see Counts
-	releases           memberReleases
 
 	outboxMu sync.Mutex              // guards outboxes
 	outboxes map[string][][]*message // by member; each entry has a goroutine that runs deliver
@@ -80,8 +81,8 @@ type gossipGroup struct {
 // cancel ctx and then call [gossipGroup.Leave].
 func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossipGroup, error) {
 	g := &gossipGroup{
-		host: host, done: ctx, meta: []byte(host.Name + "\n" + cfg.Route), configured: cfg.Seeds,
-		outboxes: make(map[string][][]*message), releases: memberReleases{byID: make(map[string]string)},
+		host: host, done: ctx, meta: memberMeta{host.Name, release.Own(), cfg.Route}.encode(), configured: cfg.Seeds,
+		outboxes: make(map[string][][]*message),
 	}
 	rounds := 0                                // consecutive searches that found no registrar
 	g.seeds = func(context.Context) []string { // The group calls this once per search.
@@ -111,11 +112,10 @@ func joinGossip(ctx context.Context, cfg GossipConfig, host gossipHost) (*gossip
 		RetransmitMult: 4,
 	}
 	g.queue.QueueBroadcast(broadcast{"ballast", make([]byte, ballastSize)})
-	// A newline separates the name and the route in g.meta.
 	if len(cfg.Route) > maxRoute || strings.Contains(cfg.Route, "\n") {
 		return nil, fmt.Errorf("gossip: route %q is not one line of at most %d bytes", cfg.Route, maxRoute)
 	}
-	c, err := cfg.memberlist("tandem-"+host.Realm, host.ID, host.Logger)
+	c, err := cfg.memberlist(gossipLabel(host.Realm), host.ID, host.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
@@ -137,9 +137,8 @@ func (g *gossipGroup) Registrars() []Member {
 		if err != nil {
 			continue // The member is not a Tandem process.
 		}
-		name, route, _ := strings.Cut(p.meta, "\n")
-		version, isKnown := g.releaseOf(p.name)
-		members = append(members, Member{Name: name, ID: id, Addr: p.addr, Route: route, Version: version, IsUnversioned: isKnown && version == ""})
+		meta := decodeMeta(p.meta)
+		members = append(members, Member{Name: meta.name, ID: id, Addr: p.addr, Route: meta.route, Version: meta.build.Version})
 	}
 	slices.SortFunc(members, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID.String(), b.ID.String()))
@@ -191,9 +190,6 @@ func (g *gossipGroup) AloneWarning() string {
 // encode adds the sender to m and encodes it. Memberlist does not tell a receiver who sent a message.
 func (g *gossipGroup) encode(m *message) []byte {
 	m.From = g.host.ID.String()
-	if m.Kind == kindState {
-		m.Release = g.host.Release
-	}
 	return m.Encode()
 }
 
@@ -255,7 +251,7 @@ func (g *gossipGroup) next(member string) []*message {
 	return waiting[0]
 }
 
-// NodeMeta implements [memberlist.Delegate]. It returns the name and route that other members see in Registrars.
+// NodeMeta implements [memberlist.Delegate]. It returns what other members see in Registrars.
 func (g *gossipGroup) NodeMeta(int) []byte { return g.meta }
 
 // NotifyMsg implements [memberlist.Delegate]. It passes a broadcast or a direct message to the host. A message
@@ -265,9 +261,6 @@ func (g *gossipGroup) NotifyMsg(data []byte) {
 	if err != nil || m.From == "" {
 		g.malformed.Add(1)
 		return
-	}
-	if m.Kind == kindState {
-		g.recordRelease(m.From, m.Release)
 	}
 	g.host.Receive(m)
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/memberlist"
 
@@ -30,12 +29,18 @@ func (g *gossipGroup) seedAddrs() []string {
 	return g.servers().Seeds
 }
 
-// NotifyAlive implements [memberlist.AliveDelegate]. It keeps removed servers out of the group.
+// NotifyAlive implements [memberlist.AliveDelegate]. It keeps removed servers out of the group, and those of another protocol.
 func (g *gossipGroup) NotifyAlive(peer *memberlist.Node) error {
-	if name, _, _ := strings.Cut(string(peer.Meta), "\n"); slices.Contains(g.servers().Removed, name) {
-		return errors.New("server " + name + " was removed")
+	meta := decodeMeta(string(peer.Meta))
+	if slices.Contains(g.servers().Removed, meta.name) {
+		return errors.New("server " + meta.name + " was removed")
 	}
-	return nil
+	process := describeRegistrar(meta.name, peer.Address())
+	err := meta.build.Check(process, "this one")
+	if err != nil {
+		g.host.Refuse(meta.build, process)
+	}
+	return err
 }
 
 // forgetDead stops counting the dead registrars with these names.

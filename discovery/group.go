@@ -39,7 +39,6 @@ type group struct {
 	keys          func() [][]byte           // current encryption keys; nil if nothing is encrypted
 	keyMismatchAt atomic.Pointer[time.Time] // when a join last failed because of different keys, or nil
 	joinFailed    atomic.Bool               // an address did not resolve or answer since this was reset
-	hasSearched   atomic.Bool               // the first search has ended
 	searchNow     chan struct{}             // ends the pause before the next search; may be nil
 	keyring       *memberlist.Keyring
 	cancelDials   context.CancelFunc // aborts current and future dials

@@ -32,7 +32,6 @@ func (r *group) rejoin(ctx context.Context) {
 	for {
 		r.applyKeys()
 		r.search(ctx)
-		r.hasSearched.Store(true)
 		r.syncMembers(ctx)
 		select {
 		case <-time.After(rejoinPause()):

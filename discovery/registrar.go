@@ -50,7 +50,7 @@ type Registrar struct {
 	gossip    *gossipGroup  // nil if gossip is not configured
 
 	dropped, malformed atomic.Uint64
-	sawIncompatible    atomic.Bool            // a message in an unreadable version has been logged
+	refusals           refusals
 	advisories         atomic.Pointer[string] // see Status.Advisories
 	retrying           sync.WaitGroup         // runs retryDisconnects
 	retried            chan struct{}          // closed when retryDisconnects returns; nil if that never ran
@@ -117,8 +117,9 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 	}
 	if r.cfg.Gossip != nil {
 		r.gossip, err = joinGossip(r.done, *r.cfg.Gossip, gossipHost{
-			ID: r.id, Name: r.cfg.Name, Realm: r.subjects.Realm(), Release: release.Version, Peers: peers, Logger: r.cfg.Logger,
+			ID: r.id, Name: r.cfg.Name, Realm: r.subjects.Realm(), Peers: peers, Logger: r.cfg.Logger,
 			Receive:    func(m *message) { r.enqueue(input{message: m, via: m.From}) },
+			Refuse:     func(b release.Build, process string) { r.recordRefusal(b, process, identity.UUID{}) },
 			State:      r.gossipState,
 			Servers:    serverlist.In(ctx),
 			TakesTurns: r.hasAdvisories,

@@ -10,8 +10,8 @@ import (
 
 func FuzzSavedState_hasOnlyAddresses(f *testing.F) {
 	node := identity.NodeID{Name: "n", UUID: testUUID('n', 0)}
-	f.Add(marshal(savedState{Version: wireVersion, Peers: []string{"a.example:7946"}, Instances: []identity.NodeID{node}}))
-	f.Add(marshal(savedState{Version: wireVersion, Peers: []string{"nowhere"}}))
+	f.Add(marshal(savedState{Version: stateVersion, Peers: []string{"a.example:7946"}, Instances: []identity.NodeID{node}}))
+	f.Add(marshal(savedState{Version: stateVersion, Peers: []string{"nowhere"}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := Registrar{core: newCore(epoch, testUUID('r', 0), "r", subjects{}, time.Second), started: epoch}
 		r.cfg.State = fullDisk(data)

@@ -14,27 +14,10 @@ func (r *Registrar) receive(subject, reply string, data []byte) {
 	}
 	m, err := decodeMessage(data)
 	if err != nil {
-		r.refuse(reply, err)
+		r.refuse(subject, reply, err)
 		return
 	}
 	r.enqueue(input{message: m, subject: subject, reply: reply})
-}
-
-// refuse counts a message that cannot be decoded. If its version is the problem, refuse tells the sender. reply is
-// the message's reply subject, or empty, and err is the error of decodeMessage.
-func (r *Registrar) refuse(reply string, err error) {
-	r.malformed.Add(1)
-	answer := incompatibleReply(err)
-	if answer == nil {
-		return
-	}
-	if !r.sawIncompatible.Swap(true) { // Only the first one is logged.
-		// Log: Two processes have no version of the protocol in common. [Update](upgrades.md) the older one.
-		r.cfg.Logger.Warn("message of another release refused", slog.String("error", err.Error()))
-	}
-	if reply != "" {
-		_ = r.cfg.Bus.Publish(reply, "", answer.Encode()) // If it is lost, the next message gets the same answer.
-	}
 }
 
 // enqueue queues an input for the loop without blocking. If the queue is full, it drops and counts the input.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // serveRing tells nodes where the ring of all processes is, so that they need no addresses for it, and whether it has
@@ -29,7 +30,7 @@ func (r *Registrar) serveRing() error {
 			r.onLoop(func() { admissions.IsLarge = r.core.live >= largeCluster })
 		}
 		answer := seedsMessage{
-			Version: wireVersion, Addrs: sampleAddrs(ring), IsFull: isApplicant && !admissions.Admit(time.Now(), q.Applicant),
+			Version: release.Protocol, Addrs: sampleAddrs(ring), IsFull: isApplicant && !admissions.Admit(time.Now(), q.Applicant),
 		}
 		_ = r.cfg.Bus.Publish(reply, "", marshal(answer)) // If it is lost, the node asks again.
 	})

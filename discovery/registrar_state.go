@@ -17,6 +17,9 @@ const (
 	maxSavedInstances  = 4096
 )
 
+// stateVersion is the version of a [savedState].
+const stateVersion = 1
+
 // A savedState is what a registrar remembers across a restart. Peers are the addresses of other registrars.
 // Tombstones keep an old replica elsewhere from reviving a dead instance (rule 5). Instances were alive, so the
 // registrar waits for them before it reports an actor as not found (rule 10).
@@ -30,19 +33,9 @@ type savedState struct {
 // loadState loads the saved state into the core, and returns the addresses of other registrars. It must be called
 // before the loop starts.
 func (r *Registrar) loadState() (peers []string, err error) {
-	if r.cfg.State == nil {
-		return nil, nil
-	}
-	data, err := r.cfg.State.Load()
-	if err != nil || data == nil {
+	k, data, err := readState(r.cfg.State)
+	if err != nil {
 		return nil, err
-	}
-	var k savedState
-	if err := unmarshal(data, &k); err != nil {
-		return nil, fmt.Errorf("load state: %w", err)
-	}
-	if err := k.check(); err != nil {
-		return nil, fmt.Errorf("load state: %w", err)
 	}
 	// The tombstones were saved with the newest first, and must be added in the order in which they expire.
 	for _, ts := range slices.Backward(k.Tombstones) {
@@ -58,9 +51,26 @@ func (r *Registrar) loadState() (peers []string, err error) {
 	return k.Peers, nil
 }
 
+// readState returns what s has saved, and its encoding. Both are empty if s is nil or has nothing.
+func readState(s Store) (k savedState, data []byte, err error) {
+	if s == nil {
+		return k, nil, nil
+	}
+	if data, err = s.Load(); err != nil || data == nil {
+		return k, nil, err
+	}
+	if err = unmarshal(data, &k); err == nil {
+		err = k.check()
+	}
+	if err != nil {
+		return savedState{}, nil, fmt.Errorf("load state: %w", err)
+	}
+	return k, data, nil
+}
+
 // check returns an error if a state that was read from a file has an unknown version or invalid contents.
 func (k *savedState) check() error {
-	if !canRead(k.Version) || len(k.Peers) > maxRemembered {
+	if k.Version != stateVersion || len(k.Peers) > maxRemembered {
 		return fmt.Errorf("version %d with %d peers", k.Version, len(k.Peers))
 	}
 	errs := []error{(&message{Tombstones: k.Tombstones}).CheckLists()}
@@ -127,7 +137,7 @@ func (r *Registrar) peerAddresses() []string {
 // save saves the state if it has changed. Only one save may run at a time. A failure is not returned: Status reports
 // it, and saveLoop tries again.
 func (r *Registrar) save(tombstones []tombstone, instances []identity.NodeID) {
-	k := savedState{Version: wireVersion, Tombstones: tombstones, Instances: instances, Peers: r.peerAddresses()}
+	k := savedState{Version: stateVersion, Tombstones: tombstones, Instances: instances, Peers: r.peerAddresses()}
 	data := marshal(k)
 	if string(data) == r.saved {
 		return

@@ -43,7 +43,7 @@ func TestRegistrar_A46_A47_remembersOverARestart(t *testing.T) {
 func TestRegistrar_reportsErrorsOfItsState(t *testing.T) {
 	sim.Bubble(t, func(t *testing.T) {
 		full := errors.New("no space left")
-		bad := marshal(savedState{Version: wireVersion, Peers: []string{"nowhere"}})
+		bad := marshal(savedState{Version: stateVersion, Peers: []string{"nowhere"}})
 		for name, s := range map[string]*fake.Store{
 			"unreadable": {LoadErr: full}, "junk": {Data: []byte("junk")}, "bad peer": {Data: bad}, "empty": {Data: []byte{}},
 		} {
@@ -79,7 +79,7 @@ func TestRegistrar_failedStartKeepsItsState(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = taken.Close() }()
-	before := marshal(savedState{Version: wireVersion, Peers: []string{"10.0.0.1:7946"}})
+	before := marshal(savedState{Version: stateVersion, Peers: []string{"10.0.0.1:7946"}})
 	state := &fake.Store{Data: before}
 	r, err := NewRegistrar(t.Context(), RegistrarConfig{Bus: newBus(t), State: state, Gossip: &GossipConfig{Bind: taken.Addr().String()}})
 	if err == nil {
@@ -93,7 +93,7 @@ func TestRegistrar_failedStartKeepsItsState(t *testing.T) {
 
 func TestRegistrar_refusesAStateOfALaterVersion(t *testing.T) {
 	inBubble(t, func(w *world) {
-		store := &fake.Store{Data: marshal(savedState{Version: newestVersion + 1})}
+		store := &fake.Store{Data: marshal(savedState{Version: stateVersion + 1})}
 		_, err := NewRegistrar(w.Context(), RegistrarConfig{Bus: w.attach(), State: store})
 		if err == nil || !strings.Contains(err.Error(), "version") {
 			w.Errorf("NewRegistrar = %v, want an error about the version", err)

@@ -39,10 +39,8 @@ type Status struct {
 	Evictions  uint64 `json:"-"`                     // actors evicted since the start; for /metrics
 	// HealthScore is the health of the gossip, where 0 is best. From 3 on, the registrar suspends evictions.
 	HealthScore int `json:"health_score"`
-	// Version is the version of Tandem that this registrar runs. Releases before 0.4.0 do not report it.
+	// Version is the version of Tandem that this registrar runs.
 	Version string `json:"version,omitempty"`
-	// IsJoining says that the registrar has not yet tried all addresses of others once.
-	IsJoining bool `json:"-"`
 }
 
 // Status returns the state of the registrar.
@@ -58,7 +56,6 @@ func (r *Registrar) status() (s Status, degraded, unsaved error) {
 		Dropped: r.dropped.Load(), Malformed: r.malformed.Load(), Advisories: *r.advisories.Load(), Version: release.Version,
 	}
 	if r.gossip != nil {
-		s.IsJoining = !r.gossip.hasSearched.Load() // First, so that the members include those that the search has found.
 		s.Members = r.gossip.Registrars()
 		s.HealthScore = r.gossip.HealthScore()
 		dropped, malformed := r.gossip.Counts()

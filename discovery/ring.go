@@ -66,8 +66,6 @@ type RingMember struct {
 type ringMeta struct {
 	Name string `json:"n"`
 	Role Role   `json:"r"`
-	// KnowsGuests is always set, or registrars of 0.6.0 would admit every node.
-	KnowsGuests bool `json:"g,omitempty"`
 }
 
 // maxMetaName limits the bytes of the name in ringMeta. JSON escaping may turn each byte into six.
@@ -108,7 +106,7 @@ func newRing(cfg RingConfig) (*Ring, *memberlist.Config, error) {
 		return nil, nil, fmt.Errorf("join membership: %w", err)
 	}
 	// Shortening the name may split a character, whose remaining bytes are dropped.
-	meta, err := json.Marshal(ringMeta{strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), maxMetaName)], ""), cfg.Role, true})
+	meta, err := json.Marshal(ringMeta{strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), maxMetaName)], ""), cfg.Role})
 	if err != nil {
 		return nil, nil, fmt.Errorf("join membership: %w", err)
 	}

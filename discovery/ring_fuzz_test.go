@@ -10,7 +10,7 @@ import (
 
 func FuzzRingMeta_changesNeitherIDNorAddress(f *testing.F) {
 	id := identity.UUID{15: 1}
-	f.Add(string(must.Get(json.Marshal(ringMeta{"a", RoleRegistrar, true}))))
+	f.Add(string(must.Get(json.Marshal(ringMeta{"a", RoleRegistrar}))))
 	f.Add(`{"n":"a","r":"node","addr":"b.example:1"}`)
 	f.Fuzz(func(t *testing.T, meta string) {
 		p := peer{name: id.String(), addr: "a.example:1", meta: meta}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery/internal/fake"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
@@ -101,7 +102,7 @@ func TestRingPort_joinsLaterAndLeaves(t *testing.T) {
 		n := w.ringNode(&net, "n")
 		wait(time.Second)
 		ring, bus := member(w.T, &net, RingConfig{Name: "r", Role: RoleRegistrar}), w.attach()
-		answer := marshal(seedsMessage{Version: wireVersion, Addrs: []string{ring.Addr()}})
+		answer := marshal(seedsMessage{Version: release.Protocol, Addrs: []string{ring.Addr()}})
 		if _, err := bus.Subscribe(n.subjects.Ring(), "", func(_, reply string, _ []byte) { _ = bus.Publish(reply, "", answer) }); err != nil {
 			w.Fatal(err)
 		}

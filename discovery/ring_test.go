@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandem-actors/tandem/discovery/internal/fake"
 	"github.com/tandem-actors/tandem/fault"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 )
 
@@ -93,8 +94,8 @@ func TestFindRing_errors(t *testing.T) {
 		}
 		answers := map[string][]byte{
 			"other": marshal(seedsMessage{Version: 9}), "empty": {}, "junk": []byte("\xff\xff"),
-			"address": marshal(seedsMessage{Version: wireVersion, Addrs: []string{"nowhere"}}),
-			"many":    marshal(seedsMessage{Version: wireVersion, Addrs: make([]string, maxSeeds+1)}),
+			"address": marshal(seedsMessage{Version: release.Protocol, Addrs: []string{"nowhere"}}),
+			"many":    marshal(seedsMessage{Version: release.Protocol, Addrs: make([]string, maxSeeds+1)}),
 		}
 		for realm, answer := range answers {
 			s, err := newSubjects(realm)

@@ -1,6 +1,11 @@
 package discovery
 
-import "github.com/tandem-actors/tandem/identity"
+import (
+	"strings"
+
+	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
+)
 
 // A Member is a live registrar, according to gossip.
 type Member struct {
@@ -9,11 +14,27 @@ type Member struct {
 	Addr string        `json:"addr"`
 	// Route is the registrar's GossipConfig.Route.
 	Route string `json:"-"`
-	// Version is the version of Tandem that the registrar runs. It is empty for a release before 0.4.0, and for a
-	// moment after the registrar has joined.
+	// Version is the version of Tandem that the registrar runs.
 	Version string `json:"version,omitempty"`
-	// IsUnversioned says that the registrar has sent its state without a version, which proves a release before 0.4.0.
-	IsUnversioned bool `json:"-"`
+}
+
+// gossipLabel returns the label of the packets between the registrars of a realm. It is the same in all protocols.
+func gossipLabel(realm string) string { return "tandem-" + realm }
+
+// A memberMeta is what a registrar tells the others about itself. Its encoding is the same in all protocols. The build
+// comes first in its line, so that a registrar of 0.7.0 finds no route there, and does not link its broker to ours.
+type memberMeta struct {
+	name  string
+	build release.Build
+	route string
+}
+
+func (m memberMeta) encode() []byte { return []byte(m.name + "\n" + m.build.Word() + " " + m.route) }
+
+func decodeMeta(text string) memberMeta {
+	name, rest, _ := strings.Cut(text, "\n")
+	build, route, _ := strings.Cut(rest, " ")
+	return memberMeta{name, release.ParseBuild(build), route}
 }
 
 // maxSeeds limits the addresses in a seedsMessage.

@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -10,19 +11,9 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
-)
-
-// The versions of the messages between nodes and registrars. Processes of different releases receive the same
-// message, so the release that introduces a version only reads it, and the next release writes it. A process that
-// cannot read a message answers with the versions that it can read. New fields and kinds need no new version,
-// because older releases ignore them.
-const (
-	wireVersion   = 1 // the version that this release writes
-	oldestVersion = 1 // the oldest version that it reads
-	newestVersion = 1 // the newest version that it reads
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // Bounds of a message. Larger ones are refused when they arrive.
@@ -36,8 +27,8 @@ const (
 	maxParts     = 16 << 10 // parts of one snapshot
 )
 
-// A messageKind says what a message is for. Never change a number, because other releases use it. The package comment
-// says how to add one.
+// A messageKind says what a message is for. Never change a number within a protocol. The package comment says how to
+// add one.
 type messageKind uint8
 
 // The kinds of messages. Each comment says who sends the message to whom.
@@ -51,7 +42,7 @@ const (
 	kindTombstone                          // registrar to registrar or node: these instances are dead
 	kindState                              // registrar to registrar: periodic exchange of heads and tombstones; Has means that it takes turns
 	kindEvidence                           // node to registrars: Node does not answer, or does not have Actor
-	kindQuery                              // Node to one registrar: look up Name; Has means that it reads answerDoubtful
+	kindQuery                              // Node to one registrar: look up Name
 	kindAnswer                             // answer to kindQuery: the actors, newest first; Has means that the name is expected (rule 20)
 	kindName                               // registrar to nodes: the actor in Found came (Has) or went; or its Node has State
 	kindNode                               // registrar to nodes: an instance has changed to State
@@ -61,8 +52,7 @@ const (
 	kindOffer                              // registrar to node: how to pace its heartbeats
 	kindSuspects                           // registrar to registrar: the paced instances in Heads have failed a probe
 
-	// kindIncompatible answers a message in a version that the receiver cannot read. Reads has the versions that
-	// it can. This message is the same in all versions.
+	// kindIncompatible answers a message of another protocol; see wire_protocol.go.
 	kindIncompatible messageKind = 255
 )
 
@@ -78,7 +68,7 @@ const (
 	// answerPartial means that actors may be missing, because the registrar is still warming up.
 	answerPartial = 1
 	// answerDoubtful means that the registrar knows no actor that is up, but cannot rule one out. The answer
-	// lists the actors on suspect nodes. Only a query with Has gets this state.
+	// lists the actors on suspect nodes.
 	answerDoubtful = 2
 )
 
@@ -100,19 +90,15 @@ type message struct {
 	Found      []foundActor  `cbor:"11,keyasint,omitempty"`
 	State      uint8         `cbor:"12,keyasint,omitempty"` // a number whose meaning depends on Kind
 	Round      uint64        `cbor:"13,keyasint,omitempty"` // the poll that a vote belongs to
-	Reads      [2]int        `cbor:"14,keyasint,omitzero"`  // the oldest and the newest version
 	Diff       *diff         `cbor:"15,keyasint,omitempty"` // in a query and its answer
 	GuestAddr  string        `cbor:"16,keyasint,omitempty"` // in a node's own updates: where it answers pings (rule 18)
-	Release    string        `cbor:"17,keyasint,omitempty"` // in kindState: the version of Tandem that the sender runs
 
 	MayReconnect bool   `cbor:"18,keyasint,omitempty"` // in a node's own heartbeats and operations (rule 21)
 	Pace         *pace  `cbor:"19,keyasint,omitempty"` // in a node's own heartbeats (rule 22)
 	Offer        *offer `cbor:"20,keyasint,omitempty"`
 
-	// Others are further instances to which a kindNode message applies. Only nodes that send a Pace read it.
+	// Others are further instances to which a kindNode message applies.
 	Others []identity.UUID `cbor:"21,keyasint,omitempty"`
-
-	TakesMore bool `cbor:"30,keyasint,omitempty"` // in kindAck: always set, or nodes of 0.6.0 register fewer actors
 }
 
 // A tombstone declares an instance dead, up to and including the incarnation Inc (rules 4 and 5).
@@ -172,31 +158,22 @@ func updateMessages(parts []update) []*message {
 
 // Encode sets the version of m and encodes it.
 func (m *message) Encode() []byte {
-	m.Version = wireVersion
+	m.Version = release.Protocol
 	return marshal(m)
 }
 
-// canRead reports whether this release can read that version.
-func canRead(version uint8) bool { return oldestVersion <= version && version <= newestVersion }
-
-// incompatibleReply returns the reply to a message for which decodeMessage returned err. It returns nil unless
-// the message's version was the problem.
-func incompatibleReply(err error) *message {
-	if _, ok := errors.AsType[*fault.Incompatible](err); !ok {
-		return nil
-	}
-	return &message{Kind: kindIncompatible, Reads: [2]int{oldestVersion, newestVersion}}
-}
-
 // decodeMessage parses and validates a message, so that handlers need no checks of their own. The message shares no memory
-// with data. If this release cannot read its version, or its sender reports that it cannot read ours, the error is a
-// [*fault.Incompatible]. kindIncompatible therefore never reaches a handler.
+// with data. If it is of another protocol, the error is a [*foreignError]. So kindIncompatible never reaches a handler.
 func decodeMessage(data []byte) (*message, error) {
 	if len(data) > maxMessage {
 		return nil, fmt.Errorf("decode registry message: %d bytes are over the limit of %d", len(data), maxMessage)
 	}
 	m := new(message)
-	if err := unmarshal(data, m); err != nil {
+	err := unmarshal(data, m)
+	if err != nil || m.Version != release.Protocol {
+		err = cmp.Or(checkProtocol(data), err)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("decode registry message: %w", err)
 	}
 	if err := m.check(); err != nil {
@@ -205,23 +182,15 @@ func decodeMessage(data []byte) (*message, error) {
 	return m, nil
 }
 
-// check validates the version, and the fields that m's kind uses.
+// check validates the fields that m's kind uses.
 func (m *message) check() error {
-	ours, theirs := [2]int{oldestVersion, newestVersion}, [2]int{int(m.Version), int(m.Version)}
-	// This kind is the same in all versions, so it is read before the version is checked.
-	if m.Kind == kindIncompatible {
-		return &fault.Incompatible{Theirs: m.Reads, Ours: ours}
-	}
-	if !canRead(m.Version) {
-		return &fault.Incompatible{Theirs: theirs, Ours: ours}
-	}
 	if len(m.Why.Reason) > maxWhy || len(m.Why.Canceller) > maxWhy {
 		return errors.New("reason is too long")
 	}
 	if len(m.GuestAddr) > maxAddr {
 		return errors.New("address is too long")
 	}
-	if err := errors.Join(checkRelease(m.Release), m.Pace.check()); err != nil {
+	if err := m.Pace.check(); err != nil {
 		return err
 	}
 	switch m.Kind {

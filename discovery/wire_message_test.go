@@ -2,12 +2,14 @@ package discovery
 
 import (
 	"bytes"
+	"errors"
 	"math"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 var (
@@ -74,8 +76,8 @@ func TestDecode_refusesInvalidMessages(t *testing.T) {
 		t.Error("a message over the limit was read")
 	}
 	m := samples()[0].Encode()
-	if _, err := decodeMessage(bytes.Replace(m, []byte{0, wireVersion}, []byte{0, wireVersion + 1}, 1)); err == nil || !strings.Contains(err.Error(), "version 2") {
-		t.Errorf("decode of version 2 = %v, want a refusal", err)
+	if _, err := decodeMessage(bytes.Replace(m, []byte{0, release.Protocol}, []byte{0, release.Protocol + 1}, 1)); !errors.As(err, new(*foreignError)) {
+		t.Errorf("decode of another protocol = %v, want a refusal", err)
 	}
 }
 

@@ -67,7 +67,7 @@ func isNodeSubject(subject, prefix string, node identity.UUID) bool {
 // Query is where nodes ask one of the registrars for the actors with a name.
 func (s subjects) Query() string { return s.prefix + "reg.query" }
 
-// Diff is where nodes ask for the rest of a [diff]. Nodes of 0.6.0 may also send their first query there.
+// Diff is where nodes ask for the rest of a [diff].
 func (s subjects) Diff() string { return s.prefix + "api.diff" }
 
 // Evidence is where nodes report to all registrars that a node or an actor seems to be gone.

@@ -5,12 +5,13 @@ import (
 	"errors"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // The first byte of a message between two ports says what it is.
 const (
 	signalTag    = 0 // See signalMsg.
-	batchVersion = 4
+	batchVersion = release.Protocol
 )
 
 // A batch is one message on the bus or on a direct connection. Its format is:

@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
@@ -147,6 +148,7 @@ func (c Client) doOnce(ctx context.Context, method, path, token string, body, an
 	if err != nil {
 		return nil, c.failure(err)
 	}
+	req.Header.Set(headerBuild, release.Own().Word())
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}

@@ -101,7 +101,8 @@ type Service struct {
 	expel   atomic.Pointer[func()] // See [Service.OnRemoval].
 
 	checkUse         atomic.Pointer[UseCheck]
-	hasLoggedDissent atomic.Bool // See [Service.CheckPeers].
+	mismatchLogged   atomic.Int64 // The start of the minute in which a process of another protocol was last logged.
+	hasLoggedDissent atomic.Bool  // See [Service.CheckPeers].
 
 	unsavedFlags *listFlags // What ApplyFlags could not write. It must be on disk before the server's id.
 }
@@ -228,6 +229,9 @@ func (s *Service) enroll(r *http.Request, port Port) (*Grant, error) {
 	if code, why := l.refusal(token, asked.Kind, time.Now()); code != "" {
 		return nil, s.refuse(r, code, why)
 	}
+	if err := s.checkProtocol(r, asked.Kind); err != nil {
+		return nil, err
+	}
 	if l.find(token).mayName() {
 		if err := s.certify(asked.Host); err != nil {
 			return nil, err
@@ -288,6 +292,9 @@ func (s *Service) certify(host string) error {
 func (s *Service) share(r *http.Request) (*Ledger, error) {
 	if !isPassword(bearer(r), s.State.registrarKeys) {
 		return nil, s.refuse(r, CodeUnknown, "the servers have different keys")
+	}
+	if err := s.checkProtocol(r, JoinServer); err != nil {
+		return nil, err
 	}
 	// Otherwise the sender would believe that the other one has heard of a revocation.
 	if to, self := r.URL.Query().Get("to"), s.self.Load().Name; to != "" && to != self {

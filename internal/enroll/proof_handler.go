@@ -59,6 +59,9 @@ func (s *Service) enrollBySecret(r *http.Request, port Port) (g *Grant, err erro
 	if !sharesSecret(bearer(r), s.Secret, s.State.Pin(), asked) {
 		return nil, s.refuse(r, codeSecret, "the secret is not that of the server")
 	}
+	if err := s.checkProtocol(r, asked.Kind); err != nil {
+		return nil, err
+	}
 	if err := checkSkew(asked.Time, time.Now()); err != nil {
 		return nil, webcore.Problemf(http.StatusConflict, "clock", "%v", err).WithHint(hintClock)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
@@ -69,9 +70,8 @@ func (s subjects) fetch(node identity.UUID) string {
 // sender returns the uuid of the node whose batches come on subject.
 func (s subjects) sender(subject string) string { return strings.TrimPrefix(subject, s.batches("")) }
 
-// wireVersion is the version of batches. A receiver refuses other versions, and ignores fields that
-// it does not know.
-const wireVersion = 1
+// wireVersion is the version of batches. A receiver drops those of another, and ignores fields that it does not know.
+const wireVersion = release.Protocol
 
 // A batch has a node's events with numbers above After and up to To: all that are not routine, and some that
 // are. It is also the answer to a question.

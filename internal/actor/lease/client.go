@@ -230,9 +230,7 @@ func (c *Client) send() {
 		if r.Voter == "" {
 			subject = searchSubject(c.cfg.Realm)
 		}
-		if data, err := cbor.Marshal(r); err == nil {
-			_ = c.cfg.Bus.Publish(subject, "", data) // The holder repeats what is not answered.
-		}
+		_ = c.cfg.Bus.Publish(subject, "", r.encode()) // The holder repeats what is not answered.
 	}
 }
 

@@ -4,7 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
+
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 const (
@@ -31,6 +35,8 @@ const (
 
 // A request goes from a node to one voter. Without a Voter, it asks all voters for their names.
 type request struct {
+	Protocol int `cbor:"0,keyasint"` // encode sets it.
+
 	Node   identity.NodeID `cbor:"1,keyasint"`
 	Voter  string          `cbor:"2,keyasint,omitempty"`
 	Seq    uint64          `cbor:"3,keyasint,omitempty"` // Voters ignore a request that a later one has overtaken.
@@ -39,6 +45,12 @@ type request struct {
 	Margin time.Duration   `cbor:"6,keyasint,omitempty"`
 	Drops  []drop          `cbor:"7,keyasint,omitempty"` // The voter applies them before the claims.
 	Claims []claim         `cbor:"8,keyasint,omitempty"`
+}
+
+// encode returns r as it is sent. Voters ignore a request of another protocol, so that such a node holds no name.
+func (r request) encode() []byte {
+	r.Protocol = release.Protocol
+	return must.Get(cbor.Marshal(r))
 }
 
 // isValid reports whether a node can have sent r.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 func TestAnswer_thatNoVoterCanHaveSentCountsForNobody(t *testing.T) {
@@ -46,7 +47,7 @@ func TestRequest_thatCanBeReadOnlyInPartIsIgnored(t *testing.T) {
 	t.Parallel()
 	node := identity.NodeID{Name: "n", UUID: identity.New()}
 	for want, claims := range map[bool]any{true: []claim{{Name: "x"}}, false: "no list"} {
-		data := must.Get(cbor.Marshal(map[int]any{1: node, 2: "v", 8: claims}))
+		data := must.Get(cbor.Marshal(map[int]any{0: release.Protocol, 1: node, 2: "v", 8: claims}))
 		if _, got := decodeRequest("r", "v", requestSubject("r", node.UUID.String()), data); got != want {
 			t.Errorf("a request with the claims %v counts: %v", claims, got)
 		}
@@ -65,4 +66,15 @@ func TestListQuestion_thatIsMalformedGetsNoAnswer(t *testing.T) {
 		}
 		synctest.Wait()
 	})
+}
+
+func TestRequest_ofAnotherProtocolIsIgnored(t *testing.T) {
+	t.Parallel()
+	node := identity.NodeID{Name: "n", UUID: identity.New()}
+	for protocol, want := range map[int]bool{0: false, release.Protocol: true, release.Protocol + 1: false} {
+		data := must.Get(cbor.Marshal(request{Protocol: protocol, Node: node, Voter: "v"}))
+		if _, got := decodeRequest("r", "v", requestSubject("r", node.UUID.String()), data); got != want {
+			t.Errorf("a request of protocol %d counts: %v", protocol, got)
+		}
+	}
 }

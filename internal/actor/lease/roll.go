@@ -47,9 +47,8 @@ func (s *Server) callRoll() {
 
 // askVoters lets all voters introduce themselves to the inbox of id.
 func askVoters(bus transport.Bus, realm string, id identity.UUID) {
-	if data, err := cbor.Marshal(request{Node: identity.NodeID{Name: "registrar", UUID: id}}); err == nil {
-		_ = bus.Publish(searchSubject(realm), "", data) // It is repeated.
-	}
+	search := request{Node: identity.NodeID{Name: "registrar", UUID: id}}
+	_ = bus.Publish(searchSubject(realm), "", search.encode()) // It is repeated.
 }
 
 // update follows the live members of g, and reports whether it is time to ask them.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -126,7 +127,7 @@ func (s *Server) receive(subject, _ string, data []byte) {
 // decodeRequest returns the request in a message, or false unless it is a valid one for that voter.
 func decodeRequest(realm, voter, subject string, data []byte) (*request, bool) {
 	var r request
-	if cbor.Unmarshal(data, &r) != nil {
+	if cbor.Unmarshal(data, &r) != nil || r.Protocol != release.Protocol {
 		return nil, false
 	}
 	// A request that names a voter can change leases, so its subject must prove which node has sent it.

@@ -13,8 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/link/finding"
@@ -323,7 +321,7 @@ func TestRule27_aCopyHearsAnotherVoter(t *testing.T) {
 // Each copy gets all requests of all nodes. The test is not parallel, because it counts allocations.
 func TestShared_onlyTheHostDecodesRequests(t *testing.T) {
 	r := request{Claims: slices.Repeat([]claim{{Name: "name"}}, 100)}
-	data := must.Get(cbor.Marshal(r))
+	data := r.encode()
 	s := &Shared{missed: make(map[string]missed)}
 	if n := testing.AllocsPerRun(10, func() { s.receive("subject", "", data) }); int(n) >= len(r.Claims) {
 		t.Errorf("a request with %d claims costs another copy %v allocations", len(r.Claims), n)

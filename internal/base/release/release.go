@@ -1,4 +1,4 @@
-// Package release has the version of Tandem.
+// Package release has the version of Tandem, and the number of the protocol between its processes.
 package release
 
 import (

@@ -48,9 +48,10 @@ const (
 
 // The codes about nodes.
 const (
-	MassFailure Code = "mass-failure"
-	NoNATS      Code = "no-nats"
-	SilentNode  Code = "silent-node"
+	MassFailure  Code = "mass-failure"
+	NoNATS       Code = "no-nats"
+	OtherRelease Code = "other-release" // A node or a registrar is refused for its protocol.
+	SilentNode   Code = "silent-node"
 )
 
 // A Finding is one problem that one registrar has found.

@@ -95,6 +95,10 @@ func (m *Member) Join(ctx context.Context, log *slog.Logger) (*cluster.Node, err
 	if err != nil {
 		return nil, m.explain(err)
 	}
+	if err := n.Internal(door.Key{}).AwaitAdmission(ctx); err != nil {
+		_ = n.Close() // It has no work, and the refusal matters more.
+		return nil, usererr.Errorf(usererr.Failed, "", "%w", err)
+	}
 	return n, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/enroll"
 	"github.com/tandem-actors/tandem/internal/node/server/vault"
+	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/trust/secret"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
@@ -116,12 +117,20 @@ func (s *Server) home() string {
 
 // open fills the scratch directory from the database. It waits while that is away.
 func (c *stateless) open(ctx context.Context, log *slog.Logger) (*enroll.State, error) {
+	awaited := "" // What was last logged about servers of another protocol.
 	for begun, isLogged := time.Now(), false; ; {
 		err := c.tryOpen(ctx, log)
 		if err == nil {
 			// Log: The copy has its keys from the database. An edit of the files in `path` reaches [all copies](postgresql.md#copies-without-state).
 			log.Info("keys are open", slog.String("path", enroll.KeysIn(c.scratch.path)))
 			return c.state, nil
+		}
+		if errors.Is(err, postgres.ErrOtherProtocol) { // That wait has no limit, because an operator ends it.
+			begun = time.Now()
+			if err.Error() != awaited {
+				awaited = err.Error()
+				daemon.LogWaiting(log, err)
+			}
 		}
 		if time.Since(begun) > patienceWith(err) && ctx.Err() == nil {
 			return nil, explainOpen(err)
@@ -144,7 +153,7 @@ func patienceWith(err error) time.Duration {
 		return inUseTimeout
 	case errors.As(err, new(*usererr.Error)), errors.As(err, new(*os.PathError)): // They are about this machine.
 		return -1
-	case postgres.MayPass(err):
+	case postgres.MayPass(err), errors.Is(err, postgres.ErrOtherProtocol):
 		return databaseTimeout
 	}
 	return -1

@@ -83,7 +83,7 @@ func isFinal(err error) bool {
 
 // awaitList tries to list until listTimeout has passed.
 func (c Client) awaitList(ctx context.Context, f Filter) ([]Item, position, error) {
-	const hint = "check the servers with tandem status, and update those of an earlier release"
+	const hint = "check the servers with tandem status"
 	for deadline := time.Now().Add(listTimeout); ; {
 		items, at, err := c.list(ctx, f)
 		if err == nil || isFinal(err) {

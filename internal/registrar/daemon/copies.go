@@ -178,7 +178,7 @@ func (k *copyKeeper) updateRecord() {
 		}
 	}
 	if record.Server.Name != "" && record.Node == (identity.UUID{}) {
-		r.discovery.Internal(door.Key{}).EachNode(func(node identity.NodeID, _ string, _ bool) {
+		r.discovery.Internal(door.Key{}).EachNode(func(node identity.NodeID, _ bool) {
 			if node.Name == record.Server.Node() {
 				record.Node = node.UUID
 			}

@@ -1,9 +1,9 @@
 package daemon
 
 import (
+	"context"
 	"bytes"
 	"cmp"
-	"context"
 	"slices"
 	"time"
 
@@ -52,8 +52,8 @@ func (r *registrar) startHistory() (err error) {
 		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger, OnEnd: r.outcomes.Count},
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
 		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
-		Machines: r.machinesForQueue(),
-		Fork:     enroll.ForkIn(r.cfg.StateDir), Versions: func() map[string]string { return versionsOf(r.discovery.Status()) },
+		Machines: r.machinesForQueue(), RefusedNodes: r.discovery.Internal(door.Key{}).RefusedNodes,
+		Fork: enroll.ForkIn(r.cfg.StateDir), Versions: func() map[string]string { return versionsOf(r.discovery.Status()) },
 	})
 	// If the user named no state directory, the default one may be left from a larger cluster. beganIdle records that
 	// no runs wait in it, so that the registrar may serve alone at once, without waiting for the others.
@@ -89,7 +89,7 @@ func (r *registrar) stallHistoryQuestions(ctx context.Context) (stop func(), err
 // silent may be alive; only an evicted one is not.
 func (r *registrar) nodes() (isAlive map[identity.NodeID]bool, incomplete error) {
 	incomplete, isAlive = uncertain.Because(r.whyNodesMayBeMissing()), make(map[identity.NodeID]bool, r.nodeCount.Load())
-	r.discovery.Internal(door.Key{}).EachNode(func(node identity.NodeID, _ string, isEvicted bool) { isAlive[node] = !isEvicted })
+	r.discovery.Internal(door.Key{}).EachNode(func(node identity.NodeID, isEvicted bool) { isAlive[node] = !isEvicted })
 	return isAlive, incomplete
 }
 
@@ -172,7 +172,7 @@ func groupOf(s discovery.Status) history.Group {
 }
 
 // versionsOf returns the version of each other registrar, by its name and address. It includes those that have vanished, because
-// they may come back. The version is empty while it is unknown.
+// they may come back.
 func versionsOf(s discovery.Status) map[string]string {
 	versions := make(map[string]string)
 	for _, m := range slices.Concat(s.Missing, s.Members) {

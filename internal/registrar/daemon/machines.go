@@ -38,6 +38,7 @@ func (c *credentials) admitMachine(p *keys.Proof, refusal error) (*broker.Access
 	for _, topic := range machines.Topics() {
 		access.Publish = append(access.Publish, api+topic)
 	}
+	access.Publish = append(access.Publish, unnumberedQueueSubject(p.Realm))
 	return access, nil
 }
 

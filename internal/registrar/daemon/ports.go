@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/address"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
 	"github.com/tandem-actors/tandem/internal/link/finding"
 )
@@ -89,12 +90,15 @@ func (f *findings) add(err error) {
 }
 
 // probe checks the network to other registrars and to nodes that are no longer heard over NATS, and returns the
-// problems, sorted by their texts. It also names processes that are too old. Each registrar is asked for its ports
+// problems, sorted by their texts. It also names processes that are refused. Each registrar is asked for its ports
 // over NATS. If that fails, it is reported as down if gossip misses it too, and otherwise its NATS route is the
 // suspect.
 func (r *registrar) probe(ctx context.Context) []finding.Finding {
 	s := r.discovery.Status()
 	var f findings
+	for process, why := range r.discovery.Internal(door.Key{}).Refused() {
+		f.add(finding.Finding{Code: finding.OtherRelease, Subject: process}.Errorf("%w", why))
+	}
 	for _, m := range slices.Concat(s.Members, s.Missing) {
 		if m.ID == s.ID {
 			continue

@@ -85,7 +85,7 @@ func (r *registrar) closeService(ctx context.Context) error {
 		defer r.machines.Wait()
 	}
 	// The locator, which finds work by id, must stop before the queue in the history does. Clients take a registrar
-	// with a locator but no queue for an old release.
+	// with a locator but no queue for one that keeps none.
 	if r.stopLocator != nil {
 		r.stopLocator()
 	}

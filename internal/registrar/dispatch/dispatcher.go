@@ -47,6 +47,8 @@ type Config struct {
 	KeptCancels func(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error)
 	// Versions returns the version of each other server, or "" if that is unknown. It may be nil.
 	Versions func() map[string]string
+	// RefusedNodes returns the nodes that are refused for their protocol, and may come back with their ends. It may be nil.
+	RefusedNodes func() map[identity.UUID]bool
 	// Machines is nil unless machines can join with keys of their own.
 	Machines Machines
 	// Fork is the id that the store takes if it turns out to be a copy. It is zero unless the store is known to be

@@ -121,6 +121,9 @@ func isOverAt(node identity.NodeID, e *store.Entry) bool {
 // current transaction. It ends at most maxLostAtOnce, and leaves the others to later calls. Before that, runs of a node
 // that has been silent for exemptAfter stop counting for the concurrency limits of their batches, so that these go on.
 func (s *queueState) loseOverdue(ctx context.Context) error {
+	if s.cfg.RefusedNodes != nil {
+		s.detector.Excuse(s.cfg.RefusedNodes())
+	}
 	for id, a := range s.assigned.all() {
 		silentFor, _ := s.detector.SilentFor(a.run.Node.UUID)
 		s.order.Exempt(id, silentFor >= exemptAfter)

@@ -33,6 +33,8 @@ type Config struct {
 	HeardAt func(identity.NodeID) time.Time
 	// Nodes returns whether each node in the registry may be alive, and an error if some may be missing.
 	Nodes func() (isAlive map[identity.NodeID]bool, incomplete error)
+	// RefusedNodes is that of [dispatch.Config].
+	RefusedNodes func() map[identity.UUID]bool
 	// Group returns the present state of the registrars.
 	Group func() Group
 	// Actors, QueueFor, Versions and Fork are those of [dispatch.Config]. Without Actors, the history keeps no queue and no keys.

@@ -33,7 +33,7 @@ func (h *History) serveQueue() error {
 		Store: h, Bus: h.cfg.Bus, Realm: h.cfg.Realm, Name: h.cfg.Self.Name, Logger: h.log, QueueFor: h.cfg.QueueFor,
 		Actors: h.cfg.Actors, Nodes: h.cfg.Nodes, Takers: h.takers, Room: h.queueRoom(), Gone: h.takeGone, Past: past{h.entries},
 		KeptCancels: h.keptCancels, Versions: h.cfg.Versions, Fork: h.cfg.Fork, Traces: h.cfg.Traces,
-		Needed: h.entries.Needed, MemoryLimit: memlimit.Get(), Machines: h.cfg.Machines,
+		Needed: h.entries.Needed, MemoryLimit: memlimit.Get(), Machines: h.cfg.Machines, RefusedNodes: h.cfg.RefusedNodes,
 	}
 	d, err := dispatch.Start(cfg)
 	h.dispatcher.Store(d)

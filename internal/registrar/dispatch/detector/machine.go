@@ -21,6 +21,7 @@
 //	    of one attempt never counts for another.
 //	V7  A new term may go on with the overdue leases that an earlier one has stored. The
 //	    commit that renews such a lease, or ends its attempt, takes it out of the store.
+//	V8  No time counts for the runs of a node that the servers refuse. It may have their ends.
 package detector
 
 import (
@@ -126,6 +127,18 @@ func (m *Machine) Renew(node, run identity.UUID) {
 	}
 	if _, isSilent := m.silent[node]; isSilent {
 		m.silent[node] = m.now
+	}
+}
+
+// Excuse restarts the leases and the silence of nodes, which are alive but cannot report (V8).
+func (m *Machine) Excuse(nodes map[identity.UUID]bool) {
+	if len(nodes) == 0 {
+		return
+	}
+	for id, w := range m.runs {
+		if nodes[w.Node] {
+			m.Renew(w.Node, id)
+		}
 	}
 }
 

@@ -74,6 +74,23 @@ func TestTimeout_V2_leavesTheEndToANodeThatAnswers(t *testing.T) {
 	m.losesAfter(t, Margin, Timeout)
 }
 
+func TestExcuse_V8_stopsTheTimeOfARefusedNode(t *testing.T) {
+	t.Parallel()
+	for _, r := range []Run{{LostAfter: time.Second}, {KilledAfter: time.Second}} {
+		m := watching(r)
+		m.SetSilent([]identity.UUID{node})
+		m.pass(time.Hour)
+		m.Excuse(map[identity.UUID]bool{identity.New(): true})
+		if left, _ := m.Left(run); left > 0 {
+			t.Errorf("%+v: the excuse of another node leaves %v", r, left)
+		}
+		m.Excuse(map[identity.UUID]bool{node: true})
+		if left, _ := m.Left(run); left < Margin {
+			t.Errorf("%+v: only %v are left", r, left)
+		}
+	}
+}
+
 func TestSilence_V4_isTheLastBound(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []time.Duration{0, -1, math.MaxInt64} {

@@ -136,7 +136,7 @@ func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, er
 	}
 	err = transact(ctx, a, func(tx executor) error {
 		// Sealed keys stay, so that a mistake can be undone. Their copies claim the tables again when they start.
-		const assign = `UPDATE tandem_meta SET cluster = $1, sealed = false, version = CASE WHEN version = $2 THEN 1 ELSE version END`
+		const assign = `UPDATE tandem_meta SET cluster = $1, sealed = false`
 		cluster := []string{fingerprint}
 		if fingerprint == NewCopies {
 			cluster = []string{}
@@ -144,7 +144,7 @@ func Assign(ctx context.Context, a *Address, fingerprint string) (queued int, er
 				return err
 			}
 		}
-		if _, err := tx.Exec(ctx, assign, cluster, sealedVersion); err != nil {
+		if _, err := tx.Exec(ctx, assign, cluster); err != nil {
 			return err
 		}
 		// The argument is a lower bound for the sequence number of this commit, and none is needed.

@@ -23,6 +23,7 @@
 //	P11 A migration outwaits an autovacuum, and names other sessions that block it. Meanwhile it holds up no registrar
 //	    that serves, and its own is not ready.
 //	P12 An idle stateless copy that does not lead needs one connection. A busy one goes on if the database refuses more.
+//	P13 The tables pass to a higher number of the protocol only while no registrar uses them, and never go back.
 //
 // # Inside
 //

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/finding"
 )
@@ -49,12 +50,15 @@ func (m migration) run(ctx context.Context, db executor, timeout time.Duration) 
 	}
 	reading, stopReading := context.WithTimeout(ctx, timeout)
 	defer stopReading()
-	version, err := versionOf(reading, db, len(names))
-	if err != nil || version >= len(names) {
+	t, err := versionOf(reading, db, len(names))
+	if err != nil || t.areCurrent(len(names)) {
 		return err
 	}
-	if version > 0 {
+	if t.migration > 0 {
 		m.onOutdated()
+	}
+	if err := t.checkProtocol(reading, db); err != nil { // Before any lock, which would hold up those registrars.
+		return err
 	}
 	var milliseconds int64
 	if err := db.Query(reading, `SELECT setting::bigint FROM pg_settings WHERE name = 'deadlock_timeout'`).Scan(&milliseconds); err != nil {
@@ -84,16 +88,19 @@ func (m migration) apply(ctx context.Context, tx executor, names []string, patie
 	if _, err := tx.with(lockTimeout(0)).Exec(ctx, lock); err != nil {
 		return err
 	}
-	version, err := versionOf(ctx, tx, len(names))
-	if err != nil || version >= len(names) {
+	t, err := versionOf(ctx, tx, len(names))
+	if err != nil || t.areCurrent(len(names)) {
 		return err
 	}
-	if version > 0 {
+	if t.migration > 0 {
 		if err := m.clearWay(ctx, tx, patience); err != nil {
 			return err
 		}
 	}
-	for _, name := range names[version:] {
+	if err := t.takeOver(ctx, tx); err != nil {
+		return err
+	}
+	for _, name := range names[min(t.migration, len(names)):] {
 		sql, err := migrations.ReadFile(name)
 		if err == nil {
 			_, err = tx.conn.Exec(ctx, string(sql))
@@ -105,9 +112,8 @@ func (m migration) apply(ctx context.Context, tx executor, names []string, patie
 	if err := indexIfSmall(ctx, tx); err != nil {
 		return fmt.Errorf("create the indexes: %w", err)
 	}
-	// migration counts the applied migrations. version is the last one that a registrar must know, and stays low
-	// while migrations only add what it can ignore.
-	_, err = tx.Exec(ctx, `UPDATE tandem_meta SET version = greatest(version, 1), migration = $1`, len(names))
+	// migration counts the applied migrations. version is the last one that a registrar must know, which that one sets.
+	_, err = tx.Exec(ctx, `UPDATE tandem_meta SET migration = $1, build = $2`, len(names), release.Own().Word())
 	return err
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // migrations has the changes of the schema, whose names begin with their numbers. A released one never changes.
@@ -15,34 +17,45 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// versionOf returns the number of the last applied migration, or zero without tables. newest is the last one that this
-// release knows. It fails if the encoding cannot hold UTF-8, or the tables need a later release.
-func versionOf(ctx context.Context, db executor, newest int) (version int, err error) {
+// A tableState says what a database has. It is zero without tables.
+type tableState struct {
+	migration int           // The number of the last one applied.
+	build     release.Build // Of the registrars that use them.
+}
+
+// areCurrent reports whether a release that knows newest migrations can use the tables as they are.
+func (t tableState) areCurrent(newest int) bool { return t.migration >= newest && !t.changesProtocol() }
+
+// versionOf describes the tables. newest is the last migration that this release knows. It fails if the encoding cannot
+// hold UTF-8, or the tables need a later release.
+func versionOf(ctx context.Context, db executor, newest int) (t tableState, err error) {
 	var exists bool
 	var encoding string
 	const look = `SELECT EXISTS (SELECT FROM pg_tables WHERE tablename = 'tandem_meta' AND schemaname = ANY (current_schemas(false))),
 		current_setting('server_encoding')`
 	switch err := db.Query(ctx, look).Scan(&exists, &encoding); {
 	case err != nil:
-		return 0, err
+		return t, err
 	// SQL_ASCII stores bytes unchanged, so it can hold UTF-8, too.
 	case encoding != "UTF8" && encoding != "SQL_ASCII":
-		return 0, fmt.Errorf("its encoding is %s; create the database with ENCODING UTF8", encoding)
+		return t, fmt.Errorf("its encoding is %s; create the database with ENCODING UTF8", encoding)
 	case !exists:
-		return 0, nil
+		return t, nil
 	}
+	var build string
 	var needed int // The last migration that a registrar must know.
 	// Old tables lack the column migration. Through to_jsonb, it reads as NULL instead of failing the query.
-	const versions = `SELECT version, coalesce((to_jsonb(m) ->> 'migration')::int, version) FROM tandem_meta m`
-	switch err := db.Query(ctx, versions).Scan(&needed, &version); {
+	const versions = `SELECT version, coalesce((to_jsonb(m) ->> 'migration')::int, version), coalesce(to_jsonb(m) ->> 'build', '') FROM tandem_meta m`
+	switch err := db.Query(ctx, versions).Scan(&needed, &t.migration, &build); {
 	case errors.Is(err, pgx.ErrNoRows):
-		return 0, errors.New("the table tandem_meta is empty; if the database is being restored, wait for the end of that")
+		return t, errors.New("the table tandem_meta is empty; if the database is being restored, wait for the end of that")
 	case err != nil:
-		return 0, err
+		return t, err
 	case needed > newest:
-		return 0, fmt.Errorf("its tables are of a later release: they have version %d, and this release knows %d; update this registrar", needed, newest)
+		return t, fmt.Errorf("its tables are of a later release: they have version %d, and this release knows %d; update this registrar", needed, newest)
 	}
-	return version, nil
+	t.build = release.ParseBuild(build)
+	return t, nil
 }
 
 // needTables fails if the database has no tables of a history, and otherwise brings them up to date.

@@ -63,9 +63,6 @@ func TestMigrate_P9_changesAllOrNothingOfTheLastRelease(t *testing.T) {
 			t.Errorf("run %v is not whole", e.ID())
 		}
 	}
-	if got := pgtest.Exec(t, url, `SELECT version FROM tandem_meta`); got != "1" {
-		t.Errorf("the version is %s, which release 0.4 refuses", got)
-	}
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET migration = 99`)
 	check(t, s.check(t.Context()))
 }
@@ -80,9 +77,6 @@ func TestMigrate_P9_indexesALargeTableAfterwards(t *testing.T) {
 	check(t, withConnection(t.Context(), address(t, url), testkit.Timeout, func(db executor) error { return needTables(t.Context(), db) }))
 	if got := pgtest.Exec(t, url, countSortIndexes); got != "0" {
 		t.Errorf("the migration has built %s indexes under its lock", got)
-	}
-	if got := pgtest.Exec(t, url, `SELECT version FROM tandem_meta`); got != "1" {
-		t.Errorf("the version has changed to %s, although earlier releases can use the tables", got)
 	}
 
 	s := open(t, url, Config{})

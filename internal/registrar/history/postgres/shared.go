@@ -19,10 +19,6 @@ import (
 // This file has the table in which copies without state keep what a directory of keys has otherwise. It does not look
 // into the rows.
 
-// sealedVersion is the migration that a registrar must know to use the tables of such copies. Earlier ones would vote
-// on leases by other rules.
-const sealedVersion = 7
-
 // ErrChanged says that somebody else has written first.
 var ErrChanged = errors.New("another copy has changed it")
 
@@ -134,7 +130,7 @@ func (c Claim) apply(ctx context.Context, tx executor) error {
 	case isInUse && !isSealed:
 		return ErrInUse
 	case !isSealed || len(all) > len(cluster):
-		if _, err := tx.Exec(ctx, `UPDATE tandem_meta SET sealed = true, version = greatest(version, $1), cluster = $2`, sealedVersion, all); err != nil {
+		if _, err := tx.Exec(ctx, `UPDATE tandem_meta SET sealed = true, cluster = $1`, all); err != nil {
 			return err
 		}
 	}

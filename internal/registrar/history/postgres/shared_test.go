@@ -35,19 +35,12 @@ func TestClaim_P7_keepsOtherRegistrarsOutOfMovedTables(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	load060(t, url)
-	const migrations060 = 6
-	of060 := func() error {
-		return withConnection(t.Context(), address(t, url), testkit.Timeout, func(db executor) error {
-			_, err := versionOf(t.Context(), db, migrations060)
-			return err
-		})
-	}
 	if err := CheckCluster(t.Context(), address(t, url), []string{"other"}); !errors.As(err, new(*OtherClusterError)) {
 		t.Errorf("before the migration, another cluster gets %v", err)
 	}
 	s := openShared(t, url)
 	testkit.Retry(t, func() error { return s.Migrate(t.Context()) })
-	check(t, errors.Join(of060(), CheckCluster(t.Context(), address(t, url), []string{"key"})))
+	check(t, CheckCluster(t.Context(), address(t, url), []string{"key"}))
 
 	rows := map[string][]byte{"content": {1}}
 	if err := s.Claim(t.Context(), Claim{Fingerprints: []string{"other"}, Rows: rows}); !errors.As(err, new(*OtherClusterError)) {
@@ -60,8 +53,8 @@ func TestClaim_P7_keepsOtherRegistrarsOutOfMovedTables(t *testing.T) {
 	pgtest.Exec(t, url, endLeaderTerm)
 	check(t, s.Claim(t.Context(), Claim{Fingerprints: []string{"key"}, Rows: rows}))
 
-	if err := CheckCluster(t.Context(), address(t, url), []string{"key"}); of060() == nil || !errors.Is(err, ErrNeedsSecret) {
-		t.Errorf("after the move, release 0.6 gets %v, and a server without the secret %v", of060(), err)
+	if err := CheckCluster(t.Context(), address(t, url), []string{"key"}); !errors.Is(err, ErrNeedsSecret) {
+		t.Errorf("after the move, a server without the secret gets %v", err)
 	}
 	awaitProblem(t, start(t, url, cluster("key")), "share a secret")
 	stateless := cluster("key")
@@ -69,7 +62,7 @@ func TestClaim_P7_keepsOtherRegistrarsOutOfMovedTables(t *testing.T) {
 	wantOpen(t, open(t, url, stateless), 4, 0)
 
 	_, err := Assign(t.Context(), address(t, url), "other")
-	check(t, errors.Join(err, of060(), CheckCluster(t.Context(), address(t, url), []string{"other"})))
+	check(t, errors.Join(err, CheckCluster(t.Context(), address(t, url), []string{"other"})))
 }
 
 func TestMayPass_onlyWhileTheDatabaseIsAway(t *testing.T) {

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/trust/serverlist"
@@ -69,9 +71,10 @@ func Open(cfg Config) *Store {
 	s := &Store{cfg: cfg, file: store.Open(cfg.File), records: newSender(), events: newSender()}
 	s.log = cmp.Or(cfg.File.Logger, slog.New(slog.DiscardHandler))
 	s.life, s.stop = context.WithCancel(context.Background())
-	// Subjects below "reg." are for registrars only: nodes can neither publish nor subscribe there.
+	// Subjects below "reg." are for registrars only: nodes can neither publish nor subscribe there. The number keeps
+	// a registrar of another protocol out of the group, even if it has the same broker.
 	prefix := namespace.Of(cmp.Or(cfg.Realm, identity.DefaultRealm)) + "reg."
-	s.link = newLink(s.life, cfg.Bus, prefix+"raft.", cfg.Self.ID)
+	s.link = newLink(s.life, cfg.Bus, prefix+"raft."+strconv.Itoa(release.Protocol)+".", cfg.Self.ID)
 	// An empty view stands in until the first poll of the registrars.
 	s.view.Store(new(view))
 	return s
