@@ -8,12 +8,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // protocol is the number that the chart records in the StatefulSet of the registrars.
-const protocol = "5"
+var protocol = strconv.Itoa(release.Protocol)
 
 // runningRegistrars returns a StatefulSet with that protocol number and so many pods. spec has the fields that say how it keeps its
 // queue.
