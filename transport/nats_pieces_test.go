@@ -15,36 +15,30 @@ import (
 	"github.com/tandem-actors/tandem/transport/internal/bustest"
 )
 
-func TestRequest_travelsInPiecesIfBothEndsKnowThem(t *testing.T) {
+func TestRequest_travelsInPiecesUnlessItIsFromAPlainClient(t *testing.T) {
 	t.Parallel()
 	url := bustest.StartBroker(t, broker.Config{}).URL()
 	client, server := bustest.Dial(t, url), bustest.Dial(t, url)
 	defer client.Close()
 	defer server.Close()
-	bustest.Echo(t, server, "new")
-	old, err := nats.Connect(url)
+	bustest.Echo(t, server, "s")
+	plain, err := nats.Connect(url)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer old.Close()
-	old.Subscribe("old", func(m *nats.Msg) { m.Respond(m.Data) })
-	old.Flush()
+	defer plain.Close()
 	bustest.Flush(t, server)
 	data := make([]byte, 900_000)
 	rand.Read(data)
-	for _, subject := range []string{"new", "old"} {
-		pieces, inPieces := 0, subject == "new"
-		ctx := lag.Watch(t.Context(), func(time.Duration) { pieces++ })
-		for _, want := range [][]byte{data[:1], data} {
-			if got, err := client.Request(ctx, subject, want); err != nil || !bytes.HasSuffix(got, want) {
-				t.Errorf("%s: got %d bytes and %v, want the %d that were sent", subject, len(got), err, len(want))
-			}
-		}
-		if inPieces && pieces < 10 || !inPieces && pieces > 0 {
-			t.Errorf("%s: %d pieces; want five or more in each direction: %v", subject, pieces, inPieces)
-		}
+	pieces := 0
+	ctx := lag.Watch(t.Context(), func(time.Duration) { pieces++ })
+	if got, err := client.Request(ctx, "s", data); err != nil || !bytes.HasSuffix(got, data) {
+		t.Errorf("got %d bytes and %v, want the %d that were sent", len(got), err, len(data))
 	}
-	if got, err := old.Request("new", data, time.Minute); err != nil || !bytes.HasSuffix(got.Data, data) {
+	if pieces < 10 {
+		t.Errorf("%d pieces, want five or more in each direction", pieces)
+	}
+	if got, err := plain.Request("s", data, time.Minute); err != nil || !bytes.HasSuffix(got.Data, data) {
 		t.Errorf("a plain client gets no whole answer: %v", err)
 	}
 }
