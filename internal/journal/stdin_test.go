@@ -26,7 +26,6 @@ func TestWithoutStdin_keepsTheRest(t *testing.T) {
 	}
 }
 
-// Nodes of earlier releases report such records.
 func TestReport_losesStandardInputAtTheRegistrar(t *testing.T) {
 	t.Parallel()
 	const arg = `{"args":["shop"],"stdin":"secret"}`

@@ -8,8 +8,8 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// Several cancels may have one id. Clients can choose it. This file tells such cancels apart by who
-// has asked for them, and why.
+// Several cancels may have one id. Clients can choose it. This file tells such cancels apart by who has
+// asked for them, and why.
 
 // A Cancel is one of several cancels that an [Explanation] is about.
 type Cancel struct {

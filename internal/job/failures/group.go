@@ -82,7 +82,7 @@ func (s *grouping) familyOf(m *member, hasRoom bool) *family {
 	k.pattern = m.shape.frame()
 	var names slotSet
 	if s.only != "" {
-		k.codes, names = "", ^names
+		names = ^names
 	}
 	if s.families[k] == nil && hasRoom {
 		s.families[k] = &family{names: names, groups: make(map[string]*member)}

@@ -19,8 +19,7 @@ type Position struct {
 // maxElsewhere is for how many stores, beside the latest, a node remembers a position.
 const maxElsewhere = 3
 
-// Positions has the latest position of a node in each store that has lately given it runs. Nodes keep it on disk, where
-// release 0.6.0 reads and writes only the Position.
+// Positions has the latest position of a node in each store that has lately given it runs. Nodes keep it on disk.
 type Positions struct {
 	Position
 	Elsewhere []Position `cbor:"16,keyasint,omitempty"` // The latest first.

@@ -8,7 +8,7 @@ import (
 )
 
 // RequestHashes tell a repeat of a request with an id or a key from another request. The first covers the bytes of the
-// argument, and is the only one that releases up to 0.6.0 know. The others are aliases, which equal requests share.
+// argument. The others are aliases, which equal requests share.
 type RequestHashes []journal.Hash
 
 // Matches reports whether h and other are those of equal requests.
@@ -17,7 +17,7 @@ func (h RequestHashes) Matches(other RequestHashes) bool {
 }
 
 // Aliases are all [RequestHashes] but the first, one after the other. They are the member "aliases" in the options of a
-// record, which registrars of earlier releases keep as they are.
+// record.
 type Aliases []byte
 
 // Split returns the first of h, which is zero if there is none, and the others.

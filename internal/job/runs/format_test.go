@@ -28,7 +28,7 @@ func TestFormat_isInferredOnlyForEarlierReleases(t *testing.T) {
 		if got := formats.OfRecord(record); got != c.want {
 			t.Errorf("%s: the format is %q, want %q", c.name, got, c.want)
 		}
-		record.Run.Format = "" // As a registrar of release 0.6 keeps it.
+		record.Run.Format, record.Options = "", []byte(`{"format":"`+c.format+`"}`) // As a registrar of release 0.6 has kept it.
 		if spec, err := SpecOf(record, nil, true); !c.isPrivate && (err != nil || spec.Format != c.want) {
 			t.Errorf("%s: a retry has the format %q, %v; want %q", c.name, spec.Format, err, c.want)
 		}

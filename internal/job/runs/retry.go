@@ -28,8 +28,6 @@ type options struct {
 	Unattended time.Duration `json:"unattended,omitempty"`
 	Kill       bool          `json:"kill,omitempty"`
 	AtOnce     int           `json:"at_once,omitempty"`
-	// Format is also in the run, but registrars of release 0.6 drop it there.
-	Format string `json:"format,omitempty"`
 	// NoInput says that the input has ended before it had any data. HadInput says that it had some.
 	// [journal.RunRecord.HideStdin] changes both.
 	NoInput  bool `json:"no_input,omitempty"`
@@ -58,7 +56,7 @@ const maxOptions = 4 << 10
 func optionsOf(s *job.Spec, hasLargeArgs bool) []byte {
 	o := options{
 		Options: s.Options, Unattended: s.Unattended, Kill: s.Kill, AtOnce: s.AtOnce, NoInput: s.NoInput,
-		Inputs: s.Inputs, HideResults: s.HideResults, Aliases: s.Aliases, Format: s.Format, LargeArgs: hasLargeArgs,
+		Inputs: s.Inputs, HideResults: s.HideResults, Aliases: s.Aliases, LargeArgs: hasLargeArgs,
 	}
 	if p := s.Program; p != nil {
 		o.IsProgram = true

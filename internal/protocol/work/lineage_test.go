@@ -23,7 +23,7 @@ func TestLineage_reachesOnlyTheCalledEndpoint(t *testing.T) {
 			t.Errorf("the endpoint sends %q", d)
 		}
 		if old, _ := baggage.Parse(text); old.String() != want {
-			t.Errorf("a node of release 0.4 reads %.20q, want %q", old, want)
+			t.Errorf("a reader of baggage reads %.20q, want %q", old, want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestTracestate_travelsBesideTheBaggage(t *testing.T) {
 				t.Errorf("got %.20q and %.20q, want %.20q and %q", got, rest, want, kept)
 			}
 			if bag, _ := baggage.Parse(text); bag.String() != kept {
-				t.Errorf("a node of an earlier release reads the baggage %.20q, want %q", bag.String(), kept)
+				t.Errorf("a reader of baggage gets %.20q, want %q", bag.String(), kept)
 			}
 		}
 	}

@@ -107,8 +107,8 @@ func (m *Manager) limitWait(r *run) (_ context.Context, stop func()) {
 // errNoEntity returns a run to the queue, which costs no attempt.
 var errNoEntity = job.Refuse(job.CodeBusy, errors.New("its entity is not available"))
 
-// awaitEntity returns the entity of r, which it starts in the name of the run's owner if need be. The error
-// is errNoEntity if a later try may succeed.
+// awaitEntity returns the entity of r, which it starts in the name of the run's owner if need be. The error is errNoEntity
+// if a later try may succeed.
 //
 // The node remembers where an entity ran, also after its end. With isUncached, the search does not rely on that.
 func (m *Manager) awaitEntity(waiting context.Context, r *run, spec *job.Spec, isUncached bool) (p *cluster.Portal, endpoint *goworker.Endpoint, err error) {

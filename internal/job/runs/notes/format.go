@@ -34,8 +34,7 @@ type header struct {
 	Realm      string                `cbor:"2,keyasint,omitempty"`
 	Provenance provenance.Provenance `cbor:"3,keyasint"`
 	Cluster    string                `cbor:"4,keyasint,omitempty"`
-	// Results are too large for their records, and the history lacks them. Release 0.6.0 would take a new kind of note
-	// for damage.
+	// Results are too large for their records, and the history lacks them.
 	Results []*queue.Content `cbor:"5,keyasint,omitempty"`
 }
 
