@@ -134,7 +134,7 @@ func readAfter(ctx context.Context, part string, next func() any) error {
 func (j *Job) getAfter(ctx context.Context, part string, from int) ([]byte, error) {
 	host, path, ok := strings.Cut(strings.TrimPrefix(j.afterURL, "http://"), "/")
 	if !ok {
-		return nil, errors.New(cmp.Or(j.afterProblem, "the node does not offer them: upgrade the node"))
+		return nil, errors.New(cmp.Or(j.afterProblem, "the call names no address for them"))
 	}
 	conn, err := dialLoopback(host)
 	if err != nil {

@@ -186,8 +186,8 @@
 // A call may have the members format and plain. Only the apps of the Python package need them.
 // format is "plain", "go" if null in the argument may be an empty collection, a text that begins
 // with "go-" if it is stored with durations in nanoseconds, or "tandem-values" if the argument has their tags
-// and the caller reads those. A stored run may have no format.
-// With plain, the argument begins like their packed values, but is none.
+// and the caller reads those.
+// With plain, raw bytes are none of their packed values, however they begin.
 //
 // # Output of jobs
 //

@@ -1337,8 +1337,7 @@ class Job:
         self._window: int = get("window", 0)  # 0 if the node has no flow control.
         self._max_bytes: int = get("max_bytes", 0)  # 0 if the node takes no raw bytes.
         self._may_move: bool = get("may_move", False)  # A mismatch returns its run to the queue.
-        self._is_plain: bool = get("plain", False)  # The argument only looks like a message of the package tandem.
-        self._format: str = get("format", "")  # Of the argument. A stored run may have none.
+        self._format: str = get("format", "")  # Of the argument.
         self._is_run = get("attempt") is not None
         self._work: dict[Any, Callable[[Any], bool]] = {}  # What the job has started, and how to ask if it still runs.
         self._borrowed: set[int] = set()  # The threads of pools that run what the job began before any cancel.

@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -45,18 +44,6 @@ func formatOf(h http.Header) string {
 		return format
 	}
 	return tagged.FormatPlain
-}
-
-// setFormat gives w the format of the request with the headers h.
-func setFormat(w *job.Work, h http.Header) {
-	w.Format = formatOf(h)
-	if w.Format == tagged.FormatTags {
-		return
-	}
-	w.IsPlain = tagged.HasMagic(w.Bytes)
-	if w.Expect != job.OnlyCBOR {
-		w.Arg = tagged.Escape(w.Arg)
-	}
 }
 
 // readsTags reports whether the client of a request wants the answers of runs as they are stored.

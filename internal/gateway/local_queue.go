@@ -11,7 +11,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -138,7 +137,7 @@ func (s *start) read(ctx context.Context, r *api.NewRun, b *body) (queue.Request
 		if err := b.takeJSON(); err != nil {
 			return nil, err
 		}
-		s.work.Arg = tagged.Escape(b.Data)
+		s.work.Arg = b.Data
 	}
 	return request, s.findParent()
 }

@@ -158,7 +158,7 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(timeout.Seconds())))
 	}
 	c.work = in.work(body.Data, timeout)
-	setFormat(&c.work, r.Header)
+	c.work.Format = formatOf(r.Header)
 	if to.upload != nil { // The body has only the start of the argument.
 		c.work.Bytes, c.work.Upload = nil, to.upload.value
 	}

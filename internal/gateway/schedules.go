@@ -9,7 +9,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/schedules"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -92,9 +91,7 @@ func (g *Gateway) putSchedule(ctx context.Context, in *putScheduleInput) (*outpu
 	if err != nil {
 		return nil, err
 	}
-	w := job.Work{Spec: job.Spec{Arg: in.Body.Arg}}
-	setFormat(&w, in.header)
-	in.Body.Arg, in.Body.Format = w.Arg, w.Format
+	in.Body.Format = formatOf(in.header)
 	ctx, stop := context.WithTimeout(g.withOrigin(ctx, n, true), endTimeout)
 	defer stop()
 	state, err := schedulesOf(ctx, n).Put(ctx, in.Name, &in.Body)

@@ -168,8 +168,7 @@ func (r atActor) cancelRacedRefusal(ctx context.Context, spec *Spec, err error) 
 // the client. If the actor can fetch it in pieces, which works only for functions and up to the actor's limit, the
 // result is a placeholder with IsKept set. Otherwise argument waits for the whole upload.
 func (r atActor) argument(ctx context.Context, spec *Spec, kind Kind) (arg value.Data, err error) {
-	// IsPlain keeps raw bytes from being mistaken for the packed arguments of a Python function.
-	arg = value.Data{Bytes: r.work.Bytes, JSON: spec.Arg, IsPlain: r.work.IsPlain}
+	arg = value.Data{Bytes: r.work.Bytes, JSON: spec.Arg}
 	upload := r.work.Upload
 	if upload == nil {
 		return arg, nil

@@ -28,8 +28,6 @@ type Work struct {
 
 	// If not nil, Upload is the argument, in place of Bytes. It may still be arriving. Only [Job.Run] takes it.
 	Upload *large.Value
-	// IsPlain is that of [value.Data], for Bytes or Upload.
-	IsPlain bool
 
 	// NoWait refuses the work with [cluster.ErrBusy] if no worker is free.
 	NoWait bool

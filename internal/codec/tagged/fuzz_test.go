@@ -21,9 +21,6 @@ func FuzzShow_keepsJSONValid(f *testing.F) {
 			if got, err := Plain(text); err == nil && json.Valid(text) && !json.Valid(got) {
 				t.Errorf("%s becomes %s", text, got)
 			}
-			if HasMagicText(Escape(text)) {
-				t.Errorf("%s passes for a packed value after Escape", text)
-			}
 			if !bytes.Equal(text, before) {
 				t.Errorf("%q has become %q", before, text)
 			}

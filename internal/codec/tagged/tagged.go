@@ -6,16 +6,12 @@
 // content type. It travels beside the argument, and a run stores it. Package stored/formats judges runs that have none.
 //
 // Nodes pass values on as they are. A gateway makes them [Plain] for other readers, and [Show] is for people.
-//
-// Pools of earlier releases take any argument that begins with Magic for a packed one. So a plain argument that begins
-// alike also gets another encoding of the same value: see [Escape] and value.AsPlain.
 package tagged
 
 import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
-	"slices"
 )
 
 // The formats of a job. They are stored, and are a part of the HTTP API and of the protocol of workers.
@@ -47,23 +43,8 @@ const (
 // HasMagic reports whether data begins like a packed value.
 func HasMagic(data []byte) bool { return bytes.HasPrefix(data, []byte(Magic)) }
 
-// HasMagicText reports whether JSON begins like a packed value, and is not escaped.
+// HasMagicText reports whether JSON begins like a packed value.
 func HasMagicText(text []byte) bool { return bytes.HasPrefix(text, []byte(magicText)) }
-
-// MayHaveMagicText reports whether JSON may begin like a packed value once its escapes are decoded.
-func MayHaveMagicText(text []byte) bool {
-	text = bytes.TrimSpace(text)
-	before, _, hasEscape := bytes.Cut(text[:min(len(text), len(magicText))], []byte(`\`))
-	return HasMagicText(text) || hasEscape && bytes.HasPrefix([]byte(magicText), before)
-}
-
-// Escape returns JSON with the same value as text, which no pool takes for a packed value.
-func Escape(text []byte) []byte {
-	if trimmed := bytes.TrimSpace(text); HasMagicText(trimmed) {
-		return slices.Concat([]byte(`"\u0069`), trimmed[len(`"i`):])
-	}
-	return text
-}
 
 // fromText decodes about size bytes of base64 in a JSON string, whose end may be missing.
 func fromText(text []byte, size int) []byte {

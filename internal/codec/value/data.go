@@ -16,29 +16,20 @@ type Data struct {
 	// AsBase64 says that Bytes stand for their [Base64], which a reader may also decode as a string. Only
 	// [Undecoded.SentBytes] tells that from other text. If Bytes have spare capacity, Encode may move them within it.
 	AsBase64 bool
-	// IsPlain says that an argument only begins like the packed ones of a Python function. See [AsPlain].
-	IsPlain bool
 	// IsKept says that the argument is bytes which the caller keeps until the pool fetches them. Bytes and JSON are nil.
 	IsKept bool
 }
 
-// These are the payloads of an argument with [Data].IsKept. They are no valid CBOR, so any other reader refuses them.
-const (
-	kept      = mark + "\xfe"
-	keptPlain = mark + "\xfd"
-)
+// kept is the payload of an argument with [Data].IsKept. It is no valid CBOR, so any other reader refuses it.
+const kept = mark + "\xfe"
 
 // Encode returns the payload of d.
 func (d Data) Encode() []byte {
 	switch {
-	case d.IsKept && d.IsPlain:
-		return []byte(keptPlain)
 	case d.IsKept:
 		return []byte(kept)
 	case d.Bytes == nil:
 		return d.JSON.Encode()
-	case d.IsPlain:
-		return AsPlain(EncodeRaw(d.Bytes))
 	case !d.AsBase64:
 		return EncodeRaw(d.Bytes)
 	}
@@ -65,13 +56,8 @@ type Undecoded struct{ payload []byte }
 // Defer returns the payload data without decoding it.
 func Defer(data []byte) Undecoded { return Undecoded{data} }
 
-// Kept reports whether u only stands for bytes that its caller keeps; see [Data].IsKept. d has the flags, and no
-// content.
-func (u Undecoded) Kept() (d Data, ok bool) {
-	d.IsPlain = string(u.payload) == keptPlain
-	d.IsKept = d.IsPlain || string(u.payload) == kept
-	return d, d.IsKept
-}
+// IsKept reports whether u only stands for bytes that its caller keeps; see [Data].IsKept.
+func (u Undecoded) IsKept() bool { return string(u.payload) == kept }
 
 // IsBytes reports whether the sender has sent a []byte.
 func (u Undecoded) IsBytes() bool {

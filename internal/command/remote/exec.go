@@ -131,7 +131,7 @@ func (e *execution) work() job.Work {
 		w.Logs = e.writeLog
 	}
 	if !e.Program && (e.JSON != nil || e.Stdin != nil) {
-		w.Arg = tagged.Escape(e.JSON)
+		w.Arg = e.JSON
 		w.NoInput = isEmptyInput(e.Stdin)
 		return w
 	}

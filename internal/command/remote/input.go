@@ -10,7 +10,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -94,7 +93,7 @@ func (e *execution) sendLines(send func(job.Input) error) error {
 // standard input.
 func (e *execution) argument(ctx context.Context) (value.JSON, error) {
 	if !e.Program {
-		return tagged.Escape(e.JSON), nil
+		return e.JSON, nil
 	}
 	for _, a := range e.Args {
 		if err := checkText(a); err != nil {

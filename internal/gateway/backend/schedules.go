@@ -6,7 +6,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -78,7 +77,7 @@ func (t *try) definition() (_ *schedules.Definition, a runapi.Answer) {
 	if wrong != nil {
 		return nil, runapi.Fail(runapi.Misuse, "RunOptions: %v", wrong)
 	}
-	d := &schedules.Definition{Timing: queue.Timing(t.Timing), Actor: t.Actor, Endpoint: t.Endpoint, Arg: tagged.Escape(t.Arg), ScheduleOptions: o.ForSchedule()}
+	d := &schedules.Definition{Timing: queue.Timing(t.Timing), Actor: t.Actor, Endpoint: t.Endpoint, Arg: t.Arg, ScheduleOptions: o.ForSchedule()}
 	d.Format = spec.Format
 	if spec.Program != nil && !setProgram(d, spec.Program) {
 		return nil, runapi.Fail(runapi.BadArgument, "the Command of a schedule must be UTF-8: encode other bytes as hex")

@@ -34,8 +34,8 @@ func NewRun(from runapi.Sender, actor string, id identity.UUID, key string, spec
 	return api.NewRun{Sender: from, ID: id, Actor: actor, Spec: spec, Key: key, Body: bodyOf(&spec)}
 }
 
-// roundDurations takes a nanosecond from the few durations that seconds in a float cannot hold. Release 0.6.0 sends them
-// that way, so the stored hash of an id or a key has those values.
+// roundDurations takes a nanosecond from the few durations that seconds in a float cannot hold. The stored hash of an
+// id or a key has those values.
 func roundDurations(o *runopt.Options) {
 	for _, d := range []*time.Duration{&o.RetryDelay, &o.Delay, &o.ExpiresIn} {
 		if *d%time.Second != 0 {

@@ -122,8 +122,7 @@ func (j *job) callFrame(w *proc) (_ *worker.Frame, err error) {
 	f.Node = j.info.Node
 	f.Caller = j.info.Caller
 	f.CallerID = j.info.CallerID
-	// Plain keeps the worker from unpacking a value that only looks like packed Python arguments.
-	f.Plain, f.Format = j.arg.IsPlain, j.format
+	f.Plain, f.Format = j.isPlain(), j.format
 	// If the job belongs to a run, tell it which attempt it is, and how many retries are allowed.
 	j.tracker.addAttempt(f)
 	if f.Arg, f.Bytes, err = w.encode(j.arg, j.format); err != nil {

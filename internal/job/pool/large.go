@@ -44,9 +44,9 @@ func (p *Pool) setFetchLimit(w *proc) {
 // reference to a large argument. If this node can fetch such values, the reference is returned, to be resolved when the
 // job has a worker.
 func (s served) decodeArgument(sent value.Undecoded, opener *child) (payload, error) {
-	// Kept reports whether sent is such a reference. opener is the stream to the caller, and is nil for a function.
-	if arg, ok := sent.Kept(); ok && opener == nil && s.pool.config().Values != nil {
-		return arg, nil
+	// opener is the stream to the caller, and is nil for a function.
+	if sent.IsKept() && opener == nil && s.pool.config().Values != nil {
+		return payload{IsKept: true}, nil
 	}
 	return decode(sent)
 }
@@ -63,7 +63,7 @@ func (p *Pool) fetchArgument(w *proc, j *job) (*worker.Frame, error) {
 	defer giveUp(nil)
 	slow := p.watchPace(giveUp)
 	defer slow.stop()
-	part := worker.Frame{Kind: worker.KindPart, ID: j.id, Endpoint: j.endpoint, Plain: j.arg.IsPlain}
+	part := worker.Frame{Kind: worker.KindPart, ID: j.id, Endpoint: j.endpoint, Plain: j.isPlain()}
 	write := func(data []byte) error {
 		// The time that the worker takes to read is not held against the sender.
 		defer slow.receive(len(data))()

@@ -28,17 +28,13 @@ type payload = value.Data
 // null is the payload of no value.
 var null = payload{JSON: value.JSON(value.Null)}
 
-// decode returns the bytes or the JSON that a caller sent. Python clients pack arguments that contain bytes into a
-// format with a magic prefix. A value that only happens to begin with that prefix is marked as plain, so that the
-// worker does not unpack it.
+// decode returns the bytes or the JSON that a caller sent.
 func decode(sent value.Undecoded) (v payload, err error) {
-	isPacked := sent.IsPacked()
 	if sent.IsBytes() {
 		v.Bytes, err = sent.Bytes()
 	} else {
 		v.JSON, err = sent.JSON()
 	}
-	v.IsPlain = !isPacked && (tagged.HasMagic(v.Bytes) || tagged.MayHaveMagicText(v.JSON))
 	return v, err
 }
 
@@ -50,10 +46,14 @@ func formatOf(ctx context.Context, sent value.Undecoded) string {
 		return format
 	case sent.IsCBOR():
 		return tagged.FormatGo
-	case sent.IsBytes() && !sent.IsPacked():
-		return tagged.FormatPlain
 	}
-	return ""
+	return tagged.FormatPlain
+}
+
+// isPlain reports whether the argument of j may look like the packed ones of a Python function, but is none. The worker
+// unpacks those while they arrive.
+func (j *job) isPlain() bool {
+	return j.format != tagged.FormatTags && (j.arg.IsKept || tagged.HasMagic(j.arg.Bytes))
 }
 
 // asJSON returns v as JSON, with bytes in base64. It fails if the JSON is longer than limit.

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/stored"
+	"github.com/tandem-actors/tandem/internal/stored/formats"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
@@ -152,6 +153,9 @@ func decodeRequest(data []byte) (r StoredRequest, err error) {
 		return r, fmt.Errorf("the store has a damaged request: %w", err)
 	}
 	r.Spec.Format = r.Format
+	if r.Format == "" {
+		r.Spec.Format = formats.OfArgument(r.Spec.Arg)
+	}
 	if r.Spec.Arg, err = stored.WithFractions(r.Spec.Arg, r.Fractions); err != nil {
 		return r, fmt.Errorf("the store has a damaged request: %w", err)
 	}

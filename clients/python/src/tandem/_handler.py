@@ -11,10 +11,9 @@ from typing import Any
 from . import _raised
 from ._around import Around
 from ._definition import Definition
-from ._earlier import format_of_arguments
 from ._errors import BadRequest, BadValue
 from ._tagged import frozen
-from ._wire import PLAIN, TAGS
+from ._wire import TAGS
 
 
 def helper() -> Any:
@@ -55,7 +54,7 @@ class Invocation:
         self._endpoint, self._signature = endpoint, endpoint.signature
         self._message = message
         self._may_move = job._may_move
-        self._format = job._format or (PLAIN if job._is_plain else format_of_arguments(message))
+        self._format = job._format
         self._is_exact = self._format == TAGS
         self._is_shared = job._is_run
         if endpoint.named_by and type(message) is dict:
