@@ -93,7 +93,7 @@ func TestPacer_sendsToAllOnlyIfEveryRegistrarIsGone(t *testing.T) {
 	}
 }
 
-func TestPacer_stopsForARegistrarOfAnEarlierRelease(t *testing.T) {
+func TestPacer_stopsForARegistrarThatTakesNoTurns(t *testing.T) {
 	t.Parallel()
 	p := newPacer(someNode.UUID)
 	p.accept(offerOf(1))

@@ -59,7 +59,7 @@ func TestCore_strideFollowsTheSizeOfTheCluster(t *testing.T) {
 		"small again":        {63, countTime, &message{Has: true}, 4, 0},
 		"just restarted":     {1, 0, nil, 4, 4},
 		"an unknown release": {1000, countTime, nil, 0, 0},
-		"an earlier release": {1000, 0, &message{}, 4, 0},
+		"one without turns":  {1000, 0, &message{}, 4, 0},
 	} {
 		b := newBench(t, 1)
 		b.hasAdvisories = true

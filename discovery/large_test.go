@@ -93,9 +93,6 @@ func TestRegistrar_tellsALargeClusterOfManyEndsAtOnce(t *testing.T) {
 			}
 		}
 		wait(0)
-		wantMessages("in one release", 2)
-		w.release = func(m map[uint64]any) { delete(m, 19) } // That is the pace.
-		w.node("earlier")
-		wantMessages("with a node of an earlier release", 4)
+		wantMessages("after four nodes have left", 2)
 	})
 }

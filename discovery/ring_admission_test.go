@@ -1,7 +1,6 @@
 package discovery
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -15,11 +14,6 @@ func TestAdmissions_eachRegistrarReservesItsShareForAWhile(t *testing.T) {
 		a := admissions{Ring: member(t, &net, RingConfig{Name: "a", Role: RoleRegistrar})}
 		member(t, &net, RingConfig{Name: "b", Role: RoleRegistrar, GossipConfig: GossipConfig{Seeds: []string{a.Ring.Addr()}}})
 		wait(time.Second)
-		for _, p := range a.Ring.group.members() {
-			if !strings.Contains(p.meta, `"g":true`) {
-				t.Errorf("beside a member with the metadata %s, a registrar of 0.6.0 admits every node", p.meta)
-			}
-		}
 		var admitted []identity.UUID
 		for range maxMembers {
 			if id := identity.New(); a.Admit(time.Now(), id) {

@@ -18,7 +18,7 @@ import (
 // TellTimeout is how long a request waits for the other servers. Those that miss a change get it from the upkeep.
 const TellTimeout = 3 * time.Second
 
-// An Applicant is a machine that asks for a key. Commands of release 0.4 send no field.
+// An Applicant is a machine that asks for a key.
 type Applicant struct {
 	Name string `json:"name,omitempty"`
 	// Key is a new one that it proposes, so that a request can be repeated.
@@ -38,7 +38,7 @@ type Standing struct {
 	IsShared  bool    `json:"shared,omitempty"`  // The machine can get one of its own.
 	IsUnknown bool    `json:"unknown,omitempty"` // As after a restore of the server's keys.
 	Removal   Removal `json:"removal,omitzero"`
-	Name      string  `json:"name,omitempty"` // That of the machine. Servers of release 0.5 do not say.
+	Name      string  `json:"name,omitempty"` // That of the machine.
 	Policy
 }
 

@@ -73,7 +73,6 @@ func (c Client) complete(info *Info, chain []*x509.Certificate) (err error) {
 	if info.Authority, info.IsFronted, err = c.authorityOf(chain, info); err != nil {
 		return c.failure(err)
 	}
-	info.Advertised = cmp.Or(info.Advertised, info.Servers[0].At(info.Servers[0].API))
 	info.Servers[0].Host, _ = SplitAddress(c.Addr)
 	return nil
 }

@@ -30,7 +30,7 @@ func (d Descent) Original() string {
 	return d.CloneOf
 }
 
-// mergeDescents returns all that a or b says. Servers of release 0.5.0 send machines back without their descents.
+// mergeDescents returns all that a or b says.
 func mergeDescents(a, b Descent) Descent {
 	return Descent{max(a.CloneOf, b.CloneOf), a.IsApproved || b.IsApproved}
 }

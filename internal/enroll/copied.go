@@ -24,7 +24,7 @@ type LastStart struct {
 	Pin    Pin    `json:"pin"`
 }
 
-// LastStartIn returns the last start in stateDir. It is zero if none is known; releases up to 0.5 record none.
+// LastStartIn returns the last start in stateDir. It is zero if none is known.
 func LastStartIn(stateDir string) LastStart {
 	var last LastStart
 	if text, err := os.ReadFile(filepath.Join(stateDir, lastStartFile)); err != nil || json.Unmarshal(text, &last) != nil {
@@ -33,7 +33,7 @@ func LastStartIn(stateDir string) LastStart {
 	return last
 }
 
-// HasRunIn reports whether a server of any release has run in stateDir. Its node leaves a directory there.
+// HasRunIn reports whether a server has run in stateDir. Its node leaves a directory there.
 func HasRunIn(stateDir string) bool {
 	return exists(filepath.Join(stateDir, lastStartFile)) || exists(filepath.Join(stateDir, "node"))
 }

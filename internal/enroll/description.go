@@ -23,7 +23,7 @@ type Description struct {
 	Pools      []MachinePool `json:"pools,omitempty"` // Sorted by their names.
 	// Boot is the id of the boot of its system. It tells clones apart that have one key.
 	Boot string `json:"boot,omitempty"`
-	// Cordon is the one that the node obeys. It is nil for a node that cannot, as one of release 0.5.0.
+	// Cordon is the one that the node obeys. It is nil in a stored record.
 	Cordon *Cordon `json:"cordon,omitempty"`
 }
 

@@ -31,7 +31,7 @@ const (
 	maxRemoveAfter = 365 * 24 * time.Hour
 )
 
-// byExpiry is the author of an expiry. No token has such a name, and servers of release 0.5.0 would drop a new field.
+// byExpiry is the author of an expiry. No token has such a name.
 const byExpiry = "the servers"
 
 var errRemoveAfter = errors.New("want a duration from 10s to 365d, such as 10m")
@@ -65,17 +65,8 @@ func removeAfterFor(a Applicant, token *Token) (time.Duration, error) {
 }
 
 // tidyEphemeral drops the machines that may be forgotten, except those in untold, which wait for [State.ForgetExpired].
-// It also marks those that a server of release 0.5.0 has admitted with an ephemeral token. It modifies all.
-func tidyEphemeral(all, untold []Machine, tokens map[string]Token, now time.Time) []Machine {
-	byToken := make(map[string]time.Duration)
-	for _, t := range tokens {
-		if t.RemoveAfter > 0 {
-			byToken[t.ID()] = t.RemoveAfter
-		}
-	}
-	for i, m := range all {
-		all[i].RemoveAfter = cmp.Or(m.RemoveAfter, byToken[m.Token])
-	}
+// It modifies all.
+func tidyEphemeral(all, untold []Machine, now time.Time) []Machine {
 	return slices.DeleteFunc(all, func(m Machine) bool {
 		if findMachine(untold, m.Hash) != nil {
 			return m.MayBeForgotten(now.Add(-keepUntold))

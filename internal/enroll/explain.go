@@ -41,16 +41,16 @@ func Explain(err error, kind Kind) error {
 		return known
 	}
 	const hintPort = "check that the server runs, that this is its address, and that its firewall opens this port"
-	const hintOld = "only \"tandem server\" of release 0.4 or later takes tokens, by default at port 8400; update it, or set up this machine as docs/deploy.md says"
+	const hintServer = "only \"tandem server\" takes tokens, by default at port 8400; for a plain registrar, set up this machine as docs/deploy.md says"
 	switch p, isProblem := errors.AsType[*webcore.Problem](err); {
 	case isProblem && p.Status == http.StatusUnauthorized:
 		return usererr.Errorf(usererr.Permission, TokenHint(kind), "%w", err)
 	case isProblem:
 		return usererr.Errorf(usererr.Failed, p.Hint, "%w", err)
 	case errors.Is(err, ErrFalseServer):
-		return usererr.Errorf(usererr.Permission, "the token was not sent; check the address, that the token is from this server, and that this machine trusts a proxy in front of it; "+hintOld, "%w", err)
+		return usererr.Errorf(usererr.Permission, "the token was not sent; check the address, that the token is from this server, and that this machine trusts a proxy in front of it; "+hintServer, "%w", err)
 	case errors.Is(err, ErrNoEnrolling):
-		return usererr.Errorf(usererr.Failed, hintOld, "%w", err)
+		return usererr.Errorf(usererr.Failed, hintServer, "%w", err)
 	case errors.Is(err, ErrSkew):
 		return usererr.Errorf(usererr.Failed, hintClock, "%w", err)
 	case errors.Is(err, ErrUnreachable):

@@ -34,21 +34,21 @@ type Info struct {
 	Time    time.Time `json:"time"`    // The server's clock.
 	Servers []Server  `json:"servers"` // The one that answers comes first.
 	Port    Port      `json:"port,omitempty"`
-	// Advertised is the host:port of the API of the server itself, even behind a front. Servers of release 0.5 do not say.
+	// Advertised is the host:port of the API of the server itself, even behind a front.
 	Advertised string `json:"advertised,omitempty"`
 	// Authority is in PEM. A [Client] has matched it with the pin.
 	Authority string `json:"authority,omitempty"`
-	// Standing is what the server thinks of the password of the request. Servers of release 0.4 do not say.
+	// Standing is what the server thinks of the password of the request.
 	Standing Standing `json:"standing,omitzero"`
 	// Backup is the id of the backup from which the server was restored, if any.
 	Backup string `json:"backup,omitempty"`
-	// Stamp changes with the list of servers; see [webcore.HeaderServers]. Servers of release 0.6 do not say.
+	// Stamp changes with the list of servers; see [webcore.HeaderServers].
 	Stamp string `json:"stamp,omitempty"`
 	// IsFronted says that a [Client] has reached the server through a proxy with a certificate of its own.
 	IsFronted bool `json:"-"`
 }
 
-// A Port says what else the port has that has sent an [Info]. Servers of release 0.4 do not say.
+// A Port says what else the port has that has sent an [Info].
 type Port string
 
 // The ports of a server.
@@ -110,7 +110,6 @@ type Service struct {
 // Announce adds the server to the ledger, once all of its parts listen. If the disk is full at the first start
 // after an upgrade, the server goes on with its entry that has no id, and [Service.Keep] adds the id later.
 func (s *Service) Announce(self Server) error {
-	self.KnowsMachines = true
 	failure := s.register(self)
 	if failure == nil {
 		return nil

@@ -31,14 +31,13 @@ type Ledger struct {
 	Version int      `json:"version"`
 	Tokens  []Token  `json:"tokens"`  // Sorted by their hashes.
 	Servers []Server `json:"servers"` // Sorted by their names.
-	// Machines is sorted by their hashes. Servers of release 0.4 ignore it. On disk, it is the [Roster].
+	// Machines is sorted by their hashes. On disk, it is the [Roster].
 	Machines []Machine `json:"machines,omitempty"`
-	// Removals is sorted by the names of the servers. Servers of release 0.5 drop it.
+	// Removals is sorted by the names of the servers.
 	Removals []RemovedServer `json:"removals,omitempty"`
-	// Owners lists those for which machines may work. Servers of release 0.5 drop it.
+	// Owners lists those for which machines may work.
 	Owners OwnerList `json:"owners,omitzero"`
-	// Logins has the name of every login that the cluster has had, sorted. Servers of release 0.6 ignore it. On disk, it is
-	// the file logins.
+	// Logins has the name of every login that the cluster has had, sorted. On disk, it is the file logins.
 	Logins []string `json:"logins,omitempty"`
 }
 
@@ -53,13 +52,9 @@ type Server struct {
 	Gossip  int    `json:"gossip"`
 	IsGone  bool   `json:"gone,omitempty"` // It is off the list. If it starts again, it is back, unless it was removed.
 	Serial  int64  `json:"serial"`         // It grows with each change.
-	// HasOnePort says that its API is [PortAll]. Servers of release 0.4 drop that, and the entry that has it wins the tie.
+	// HasOnePort says that its API is [PortAll].
 	HasOnePort bool `json:"one_port,omitempty"`
-	// KnowsMachines says that it accepts the keys of machines, as all servers do now. It must still be set, or servers
-	// of 0.5.0 would give new machines the shared key.
-	KnowsMachines bool `json:"knows_machines,omitempty"`
-	// ID tells the server from others that have had its name. Servers of release 0.5 drop it, and the entry that has it
-	// wins the tie.
+	// ID tells the server from others that have had its name. A stored entry may lack it until its server starts.
 	ID string `json:"id,omitempty"`
 }
 
@@ -91,10 +86,10 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 	if len(l.Tokens) < maxTokens {
 		reached = confirmedTime(all, now)
 	}
-	for _, t := range all {
+	for _, t := range all { // The result must not depend on the order, even if stored copies of a token differ.
 		t.MadeBy, t.RevokedBy = max(t.MadeBy, tokens[t.Hash].MadeBy), max(t.RevokedBy, tokens[t.Hash].RevokedBy)
 		t.IsRevoked = t.IsRevoked || tokens[t.Hash].IsRevoked
-		t.RemoveAfter = max(t.RemoveAfter, tokens[t.Hash].RemoveAfter) // Servers of release 0.5.0 drop it.
+		t.RemoveAfter = max(t.RemoveAfter, tokens[t.Hash].RemoveAfter)
 		if !t.HasExpired(reached.Add(-keepExpired)) {
 			tokens[t.Hash] = t
 		}
@@ -110,7 +105,7 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 		Tokens:  slices.SortedFunc(maps.Values(tokens), func(a, b Token) int { return strings.Compare(a.Hash, b.Hash) }),
 		Servers: newestServers(slices.Concat(l.Servers, other.Servers), removals),
 
-		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), untold, tokens, now),
+		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), untold, now),
 		Removals: removals,
 		Owners:   l.Owners.mergedWith(other.Owners),
 		Logins:   loginsOf(slices.Concat(l.Logins, other.Logins), all),

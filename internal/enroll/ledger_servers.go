@@ -20,8 +20,8 @@ type RemovedServer struct {
 	Removal
 }
 
-// removalOf returns the removal of the server with that id, or nil. A server of release 0.5 has no id. It would not
-// stop, so it is back if it starts again.
+// removalOf returns the removal of the server with that id, or nil. An entry without an id has none, so its
+// server is back if it starts again.
 func removalOf(all []RemovedServer, id string) *RemovedServer {
 	if i := slices.IndexFunc(all, func(r RemovedServer) bool { return r.ID == id }); i >= 0 && id != "" {
 		return &all[i]
@@ -88,7 +88,7 @@ func (l *Ledger) list(self string, wanted int) serverlist.List {
 	if len(l.Removals) > 0 {
 		wanted = min(wanted, len(list.Names))
 	}
-	// Release 0.5 has left replaced servers on the list. So its entries, which have no id, count only up to three.
+	// Stored entries without an id may be those of replaced servers, so they count only up to three.
 	list.Size = max(list.Size, min(len(list.Names), 3), wanted)
 	return list
 }

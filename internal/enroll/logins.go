@@ -10,8 +10,7 @@ import (
 )
 
 // This file remembers the name of every login (E19). The work of a login outlasts its tokens: the ledger drops expired
-// ones, and people delete lines from the file of tokens. The names have a file of their own, because a server of release
-// 0.6 would drop them from the ledger's.
+// ones, and people delete lines from the file of tokens. The names have a file of their own.
 
 // Limit (cluster): Names of logins that the servers remember: {}. Beyond that, joined machines work only for the owners
 // that `keys/owners` names.

@@ -32,9 +32,9 @@ const (
 
 // A Machine is what the ledger knows of a machine that has a key of its own.
 type Machine struct {
-	Hash         string    `json:"hash"`           // The SHA-256 of its password, in hex. It is no secret.
-	Name         string    `json:"name,omitempty"` // A command of release 0.4 tells none.
-	Key          string    `json:"key,omitempty"`  // It is dropped with the removal.
+	Hash         string    `json:"hash"` // The SHA-256 of its password, in hex. It is no secret.
+	Name         string    `json:"name,omitempty"`
+	Key          string    `json:"key,omitempty"` // It is dropped with the removal.
 	Joined       time.Time `json:"joined"`
 	From         string    `json:"from,omitempty"`  // The address from which it has joined.
 	Token        string    `json:"token,omitempty"` // The id of its join token, if it has used one.

@@ -24,10 +24,10 @@ type Member struct {
 	Token   string `json:"token_hash"` // The hash of the token with which it has joined.
 	// Servers begins with the one that the user has named. That entry has the user's address for it.
 	Servers []Server `json:"servers"`
-	// Route leads to the first of them. Release 0.4 ignores it, and saves none.
+	// Route leads to the first of them. A stored member may have none.
 	Route Route `json:"route,omitzero"`
 	// Rival is the id of a restored server that has run beside the cluster, at one of its addresses. Label and Left are
-	// those of [Member.Homes]. Release 0.6 drops all three.
+	// those of [Member.Homes].
 	Rival string `json:"rival,omitempty"`
 	Label string `json:"label,omitempty"`
 	Left  []Home `json:"left,omitempty"`

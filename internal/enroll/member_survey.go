@@ -176,7 +176,7 @@ func failureOf(answers []answer) (first error) {
 	return first
 }
 
-// isKin reports whether two lists have a server in common. Servers of release 0.5 have no ids, and count as kin of all.
+// isKin reports whether two lists have a server in common. A stored list may have no ids, and is then kin of all.
 func isKin(a, b []Server) bool {
 	isNew := func(s Server) bool { return s.ID != "" }
 	return !slices.ContainsFunc(a, isNew) || !slices.ContainsFunc(b, isNew) || slices.ContainsFunc(a, func(s Server) bool { return hasID(b, s.ID) })

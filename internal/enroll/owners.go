@@ -24,7 +24,7 @@ const (
 	maxOwnersSize = 64 << 10
 )
 
-// retiredWords are lines that said up to release 0.7.0 whether allOwners included logins. Stored files have them, and they name no owner.
+// retiredWords are lines that stored files may have, and that name no owner.
 var retiredWords = []string{"except-logins", "with-logins"}
 
 // An OwnerList is the latest edit of the file of owners. The zero value allows no owner.
@@ -108,7 +108,7 @@ func (s *State) editedOwners(known OwnerList) OwnerList {
 	if err != nil || lines == known.Lines {
 		return known
 	}
-	// The edit may be old: the server was down, or release 0.5.0 has dropped the list from the ledger.
+	// The edit may have been made while the server was down.
 	at := time.Now()
 	if info, err := os.Stat(filepath.Join(s.dir, ownersFile)); err == nil {
 		at = info.ModTime()

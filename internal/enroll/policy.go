@@ -32,7 +32,7 @@ func (c Cordon) Replaces(other Cordon) bool {
 	return fmt.Sprint(c) > fmt.Sprint(other)
 }
 
-// mergedWith returns all that p or other says. Servers of release 0.5.0 send machines back without their policies.
+// mergedWith returns all that p or other says.
 func (p Policy) mergedWith(other Policy) Policy {
 	p.RemoveAfter = max(p.RemoveAfter, other.RemoveAfter)
 	if other.Cordon.Replaces(p.Cordon) {

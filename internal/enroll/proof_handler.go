@@ -38,7 +38,7 @@ type secretRequest struct {
 	Copy Server `json:"copy,omitzero"`
 }
 
-// prove answers the challenge in r. Without a secret, it answers as servers of release 0.6 do.
+// prove answers the challenge in r.
 func prove(r *http.Request, set secret.Set, st statement) (proof, error) {
 	if len(set) == 0 {
 		return proof{}, webcore.Problemf(http.StatusNotFound, "not-found", "the server has no secret")

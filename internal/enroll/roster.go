@@ -9,8 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
-// A Roster is the part of the ledger that has the machines. It has a file of its own, because commands of release 0.4
-// rewrite that of the ledger, and would drop them. It is never modified.
+// A Roster is the part of the ledger that has the machines. It has a file of its own. It is never modified.
 type Roster struct {
 	Version  int       `json:"version"`
 	Machines []Machine `json:"machines"` // Sorted by their hashes.

@@ -121,7 +121,7 @@ func TestFindNATS_E7_takesATunnelUnlessThePortIsThatOfTheCluster(t *testing.T) {
 		}
 	}
 	self.NATS = closed
-	for _, port := range []Port{PortAll, PortAPI, ""} { // This server has no tunnel.
+	for _, port := range []Port{PortAll, PortAPI} { // This server has no tunnel.
 		if _, err := f.client.FindNATS(t.Context(), &Info{Servers: []Server{self}, Port: port}); !errors.Is(err, ErrUnreachable) {
 			t.Errorf("without any way: got %v", err)
 		}

@@ -42,7 +42,7 @@ func (s *Service) ApplyFlags(forget, running []string, isScaled bool) error {
 	stopped := slices.DeleteFunc(slices.Clone(forget), func(name string) bool {
 		return slices.Contains(last.Forget, name) || slices.Contains(running, name)
 	})
-	// Without an id, the server is new or has last run release 0.5, which kept no record of its flags.
+	// Without an id, the server is new, or its directory has no record of its flags.
 	self, _ := s.State.Self()
 	mayBeLeftOver := self.ID == "" || isDamaged
 	if mayBeLeftOver {

@@ -47,7 +47,7 @@ type Token struct {
 	Owner     string       `json:"owner,omitempty"` // Only a login token has an owner and scopes.
 	Scopes    []keys.Scope `json:"scopes,omitempty"`
 	Created   time.Time    `json:"created"`
-	MadeBy    string       `json:"made_by,omitempty"` // Release 0.5 drops this and the next.
+	MadeBy    string       `json:"made_by,omitempty"`
 	RevokedBy string       `json:"revoked_by,omitempty"`
 	Expires   time.Time    `json:"expires,omitzero"`
 	IsRevoked bool         `json:"revoked,omitempty"`

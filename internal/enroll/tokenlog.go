@@ -26,7 +26,7 @@ const loggedFile = "tokens.logged"
 const (
 	byEdit    = "an edit of the file of tokens"
 	bySeed    = "the directory of --keys-from"
-	byUnknown = "a command or server of an earlier release"
+	byUnknown = "a command or server that has left no name"
 )
 
 // A loggedToken is what the log says about a token.

@@ -72,7 +72,7 @@ func (j *Joiner) isClone(ctx context.Context) (isClone bool) {
 				return false // The next start asks again.
 			}
 		}
-	} else if now.IsNewerThan(j.keyFile(steadyFile)) { // Release 0.5 saves no origin.
+	} else if now.IsNewerThan(j.keyFile(steadyFile)) { // No origin is saved.
 		name := j.askName(ctx)
 		if name == "" {
 			return false // The next start asks again.

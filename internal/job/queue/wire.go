@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // A wireRequest is a [Request] as it is sent: each kind has an optional field. Keys 12, 15 and 50 are retired.
 type wireRequest struct {
+	Protocol int              `cbor:"0,keyasint"`
 	Sent     time.Time        `cbor:"1,keyasint"`
 	Add      *Add             `cbor:"2,keyasint,omitempty"`
 	Upload   *Part            `cbor:"3,keyasint,omitempty"`
@@ -155,7 +157,7 @@ func (w *wireRequest) appendContentRequests(all []Request) []Request {
 // EncodeRequest returns the message for r. sent is the time by the clock of the sender, against which the dispatcher
 // checks its own before it lets runs expire.
 func EncodeRequest(r Request, sent time.Time) []byte {
-	w := &wireRequest{Sent: sent, IsSample: IsSample(r)}
+	w := &wireRequest{Protocol: release.Protocol, Sent: sent, IsSample: IsSample(r)}
 	r.putInto(w)
 	return Marshal(w)
 }
@@ -163,10 +165,14 @@ func EncodeRequest(r Request, sent time.Time) []byte {
 // ErrSeveralRequests is the error for a message that has more than one request. No client sends such a message.
 var ErrSeveralRequests = errors.New("a message to the queue may have only one request")
 
-// DecodeRequest returns the request in a message, and when it was sent. An unknown kind is a [Ping].
+// DecodeRequest returns the request in a message, and when it was sent. An unknown kind is a [Ping]. A message of
+// another protocol is an error.
 func DecodeRequest(data []byte) (_ Request, sent time.Time, _ error) {
 	var w wireRequest
 	if err := Unmarshal(data, &w); err != nil {
+		return nil, sent, err
+	}
+	if err := (release.Build{Protocol: w.Protocol}).Check("its sender", "this server"); err != nil {
 		return nil, sent, err
 	}
 	switch all := w.appendRequests(make([]Request, 0, 1)); len(all) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -35,6 +36,15 @@ type wireRequest struct {
 	Waiters  []queue.Waiter         `cbor:"26,keyasint,omitempty"`
 	Schedule *queue.ScheduleRequest `cbor:"40,keyasint,omitempty"`
 	Declared *queue.Declared        `cbor:"41,keyasint,omitempty"`
+}
+
+// MarshalCBOR adds the number of the protocol.
+func (w wireRequest) MarshalCBOR() ([]byte, error) {
+	type Fields wireRequest
+	return queue.Marshal(struct {
+		Protocol int `cbor:"0,keyasint"`
+		Fields
+	}{release.Protocol, Fields(w)}), nil
 }
 
 func TestRequest_keepsItsKeys(t *testing.T) {
@@ -84,5 +94,14 @@ func TestMessage_withSeveralRequestsIsRefused(t *testing.T) {
 	message := wireRequest{Exchange: new(queue.Exchange), Cancel: &queue.Cancel{Owner: "alice"}, Schedule: new(queue.ScheduleRequest)}
 	if _, _, err := queue.DecodeRequest(queue.Marshal(message)); !errors.Is(err, queue.ErrSeveralRequests) {
 		t.Errorf("got %v, want ErrSeveralRequests", err)
+	}
+}
+
+func TestMessage_ofAnotherProtocolIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, protocol := range []int{0, release.Protocol + 1} {
+		if _, _, err := queue.DecodeRequest(queue.Marshal(map[int]any{0: protocol, 11: true})); !errors.As(err, new(*release.Mismatch)) {
+			t.Errorf("protocol %d: got %v", protocol, err)
+		}
 	}
 }

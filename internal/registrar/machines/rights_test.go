@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -49,6 +50,15 @@ type wireRequest struct {
 	Waiters  []queue.Waiter         `cbor:"26,keyasint,omitempty"`
 	Schedule *queue.ScheduleRequest `cbor:"40,keyasint,omitempty"`
 	Declared *queue.Declared        `cbor:"41,keyasint,omitempty"`
+}
+
+// MarshalCBOR adds the number of the protocol.
+func (w wireRequest) MarshalCBOR() ([]byte, error) {
+	type Fields wireRequest
+	return queue.Marshal(struct {
+		Protocol int `cbor:"0,keyasint"`
+		Fields
+	}{release.Protocol, Fields(w)}), nil
 }
 
 // fill gives v a value that is not zero, also after it is encoded and decoded.
@@ -135,7 +145,7 @@ func TestRights_M1_needAWholeID(t *testing.T) {
 
 func TestRights_ignoreUnknownKeys(t *testing.T) {
 	t.Parallel()
-	if !rules()["queue"].allows(queue.Marshal(map[int]bool{12: true, 999: true})) {
+	if !rules()["queue"].allows(queue.Marshal(map[int]any{0: release.Protocol, 12: true, 999: true})) {
 		t.Error("a ping with unknown keys is refused")
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/base/namespace"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -72,9 +73,10 @@ func QueueSubject(realm, node string) string {
 // Send sends d to the dispatcher once, from d.Node.
 func (d *Declaration) Send(ctx context.Context, bus transport.Bus, realm string) (Receipt, error) {
 	request := struct {
-		Sent time.Time `cbor:"1,keyasint"`
+		Protocol int       `cbor:"0,keyasint"`
+		Sent     time.Time `cbor:"1,keyasint"`
 		DeclarationField
-	}{time.Now(), DeclarationField{d}}
+	}{release.Protocol, time.Now(), DeclarationField{d}}
 	data, err := bus.Request(ctx, QueueSubject(realm, d.Node.UUID.String()), must.Get(cbor.Marshal(request)))
 	if err != nil {
 		return Receipt{}, err
