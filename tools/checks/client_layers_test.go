@@ -17,7 +17,7 @@ type clientLayer struct{ name, files string }
 
 var pythonLayers = []clientLayer{
 	{"base", "_background _data _errors _fork _io _logs _offline _options _order _parent _poll _reason _repeats _retry _usertext _wire"},
-	{"values", "_classes _compare _digest _durations _earlier _encoded _frames _json _libraries _marks _own_json _plain _plan _raised _schema _sets _signature _tagged _values _walk _written"},
+	{"values", "_classes _compare _digest _durations _encoded _frames _json _libraries _marks _own_json _plain _plan _raised _schema _sets _signature _tagged _unformatted _values _walk _written"},
 	{"files", "_archive _decide _fetch _files _manifest _patterns"},
 	{"gateway", "_address _dial _gateway _http _job_gateway _learned _outage _pin _route _saved _tls _token _trace"},
 	{"jobs", "_attach _cancel _feeder _job _map _program _queued _schedules _scope _start _submit"},

@@ -13,7 +13,7 @@ const module = "github.com/tandem-actors/tandem"
 
 // library is what programs import, with the folders below it.
 var library = []string{
-	"identity", "telemetry", "internal/base", "internal/stored", "internal/codec", "fault", "context", "internal/link", "internal/process", "transport",
+	"identity", "telemetry", "internal/stored", "internal/base", "internal/codec", "fault", "context", "internal/link", "internal/process", "transport",
 	"internal/trust", "internal/user", "internal/protocol", "internal/runproto", "discovery", "internal/journal", "internal/stored/formats", "worker", "internal/actor", "cluster",
 }
 
@@ -21,7 +21,7 @@ var library = []string{
 var uses = map[string][]string{
 	"identity":          nil,
 	"telemetry":         nil,
-	"internal/base":     {"identity"},
+	"internal/base":     {"identity", "internal/stored"},
 	"internal/stored":   nil,
 	"internal/codec":    {"internal/base", "internal/stored"},
 	"fault":             {"identity", "internal/base", "internal/codec"},

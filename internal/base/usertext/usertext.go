@@ -3,6 +3,7 @@
 package usertext
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/tandem-actors/tandem/internal/base/textfile"
+	"github.com/tandem-actors/tandem/internal/stored"
 )
 
 // Clean returns the value in text, which may be the bytes of a file. It is decoded, and has neither blanks nor a pair of
@@ -47,17 +49,9 @@ func IsBlank(r rune) bool {
 // Env returns the clean value of a variable, or "" if it is not set.
 func Env(name string) string { return Clean(os.Getenv(name)) }
 
-// EnvDir is [Env] for a directory with state. Releases up to 0.7.0 have made quotes and line ends a part of its name.
-// Such a directory stays in use, because a server would otherwise start a new cluster.
-func EnvDir(name string) string {
-	text := os.Getenv(name)
-	for _, dir := range []string{text, strings.TrimSpace(text)} {
-		if info, err := os.Stat(dir); err == nil && info.IsDir() {
-			return dir
-		}
-	}
-	return Clean(text)
-}
+// EnvDir is [Env] for a directory with state. One that exists under the unclean name stays in use, because a server would
+// otherwise start a new cluster.
+func EnvDir(name string) string { return cmp.Or(stored.PaddedDir(os.Getenv(name)), Env(name)) }
 
 // EnvOrFile returns the variable NAME, or else the file in NAME_FILE, as they are. It is "" if neither is set.
 func EnvOrFile(name string) (string, error) {

@@ -5,7 +5,7 @@ import (
 	"unicode"
 )
 
-// Stored runs and schedules of release 0.7.0 have a duration of Go as an integer, and a Python function reads other integers
+// Stored runs and schedules may have a duration of Go as an integer, and a Python function reads other integers
 // for a timedelta as seconds. So the format of an argument that has both lists the places of its durations:
 // go-durations~.plan.wait~.steps.*.limit.
 

@@ -21,7 +21,7 @@ const (
 	FormatTags  = "tandem-values" // JSON with tags, which may be packed.
 
 	// FormatGoDurations is FormatGo for an argument whose integers are all a time.Duration, and so in nanoseconds.
-	// Without it, Python reads seconds. Only release 0.7.0 writes it, and stores still have it.
+	// Without it, Python reads seconds. Only stored runs and schedules have it.
 	FormatGoDurations = "go-durations"
 )
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -92,35 +91,4 @@ func (p *plan) lacking(ctx context.Context, c remote.Cluster, batch identity.UUI
 		}
 	}
 	return append(named, p.adoptRuns(ctx, c, batch, unnamed)...)
-}
-
-// adoptRuns finds the runs of jobs by their arguments, because release 0.4 has not recorded their ids. If it can account
-// for all runs of batch, it returns the jobs that have none.
-func (p *plan) adoptRuns(ctx context.Context, c remote.Cluster, batch identity.UUID, unnamed []key) []key {
-	if len(unnamed) == 0 {
-		return nil
-	}
-	var keys []key
-	var candidates []remote.Job
-	for _, t := range p.tasks {
-		if p.before.submitted[t.key] == (submission{batch: batch}) {
-			keys, candidates = append(keys, t.key), append(candidates, p.job(t))
-		}
-	}
-	adopted := make(map[key]identity.UUID)
-	for id, run := range p.lists[batch] {
-		if p.before.named[id] {
-			continue
-		}
-		found := remote.JobsOf(ctx, c, run, candidates)
-		if len(found) != 1 || len(keys) < len(unnamed) || adopted[keys[found[0]]] != (identity.UUID{}) {
-			return nil
-		}
-		adopted[keys[found[0]]] = id
-	}
-	for k, id := range adopted {
-		p.before.submitted[k], p.before.named[id] = submission{id, batch}, true
-		p.followed = append(p.followed, k)
-	}
-	return slices.DeleteFunc(keys, func(k key) bool { return p.runOf(k) != identity.UUID{} })
 }

@@ -53,7 +53,7 @@ type plan struct {
 
 	followed []key                   // The jobs whose runs others have repeated, or that the cluster has confirmed only now.
 	settled  []key                   // The jobs whose runs were found to have succeeded.
-	adopted  []key                   // The jobs with files whose successes are from an earlier release.
+	adopted  []key                   // The jobs with files whose successes lack details; see progress_gaps.go.
 	restamps map[key]transfer.Inputs // Inputs that are not recorded as they are now, but count as the same.
 
 	checker   *transfer.Checker
@@ -125,12 +125,7 @@ func (b *Batch) ownFiles() (all []fs.FileInfo) {
 // add adds what is to be done for t.
 func (p *plan) add(ctx context.Context, t task) {
 	s, isSubmitted := p.before.submitted[t.key]
-	_, hasInputs := p.before.inputs[t.key]
-	// Earlier releases recorded neither the inputs of a success nor its time. It is no later than their last write.
-	lacksDetails := !hasInputs && p.before.ended[t.key].IsZero()
-	if p.before.succeeded[t.key] && p.hasFiles() && lacksDetails {
-		p.adopted, p.before.ended[t.key] = append(p.adopted, t.key), p.lastWrite
-	}
+	p.adoptSuccess(t.key)
 	resumes := !p.cfg.Again
 	switch {
 	case resumes && p.before.succeeded[t.key]:

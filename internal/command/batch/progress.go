@@ -30,7 +30,7 @@ import (
 //	printed                Its output has been printed.
 //	sent STAMPS CONTENT    What it has sent, see [transfer.Inputs].
 //	row HASH               The line with which it has sent that.
-//	ended TIME             An earlier release had recorded its success by then, without "sent" and "file".
+//	ended TIME             The file had its success by then, without "sent" and "file".
 //	file SUM BASE WAS SIZE TIME "PATH"   What it has fetched, see [transfer.Result].
 //	had SUM BASE WAS SIZE TIME "PATH"    What it had fetched before it had to run again.
 //

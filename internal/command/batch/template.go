@@ -71,7 +71,7 @@ func (t *Template) checkJSON(width int) error {
 func (t *Template) identity() []string {
 	job := keyOf(&t.Job)
 	texts := []string{string(job[:]), t.JSON}
-	if t.Format.hasColumns() || t.Escape != "" { // Other commands keep the directory that earlier releases gave them.
+	if t.Format.hasColumns() || t.Escape != "" { // The stored directories of other commands are named without these.
 		texts = append(append(texts, t.Escape), t.Format.identity()...)
 	}
 	return texts

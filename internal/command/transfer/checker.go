@@ -140,8 +140,8 @@ func (c *Checker) Newer(ctx context.Context, p *Plan, jobEnd, batchEnd time.Time
 	return ""
 }
 
-// Lacking returns a pattern of p that can match nothing here, or "". It is for the jobs of earlier releases, whose
-// results are not known. It only looks at the text before the first wildcard.
+// Lacking returns a pattern of p that can match nothing here, or "". It is for jobs whose
+// results were not recorded. It only looks at the text before the first wildcard.
 func (c *Checker) Lacking(p *Plan) string {
 	for _, pattern := range p.Fetch {
 		stem, isWhole := stemOf(pattern)

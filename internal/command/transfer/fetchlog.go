@@ -97,7 +97,7 @@ func (l *FetchLog) Disregard(own Own) {
 	l.own, l.ownDir = own, filepath.Dir(l.path(realPath(own.Dir), "file"))
 }
 
-// EndedAt says that a job had succeeded by that time with an earlier release, so its results are not known. What has
+// EndedAt says that a job had succeeded by that time, and that its results were not recorded. What has
 // changed later is an edit. It is called before any job runs.
 func (l *FetchLog) EndedAt(job JobID, end time.Time) { l.ends[job] = end }
 

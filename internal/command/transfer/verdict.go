@@ -34,7 +34,7 @@ type facts struct {
 	localIsLink    bool
 	localIsSpecial bool // A directory, a named pipe or the like has the name.
 	isRecent       bool // The local file has changed since the command began.
-	isAfterEnd     bool // It has changed since the job succeeded with an earlier release, which recorded no results.
+	isAfterEnd     bool // It has changed since the job succeeded, whose results were not recorded.
 
 	last   *Result // What the batch has fetched to the name before, or nil.
 	isHeld bool    // That is the result of another job, which stands.

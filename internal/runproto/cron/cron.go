@@ -8,7 +8,7 @@
 //   - hashicorp/cronexpr 1.1.3 takes the first of six fields for minutes. It accepts "22-2", and then never ticks.
 //   - adhocore/gronx 1.20.4 finds no tick for "22-2", "fri-mon" or "January Monday".
 //
-// Release 0.5.0 used the first one, so a test compares the two.
+// Stored schedules may follow the rules of the first one (stored.go), so a test compares the two.
 package cron
 
 import (
@@ -46,7 +46,7 @@ func Check(text, timezone, overlap string) error {
 	return cmp.Or(CheckLenient(text, timezone, overlap), Typo(text))
 }
 
-// CheckLenient is like [Check], but accepts a [Typo] with which some release has let a schedule tick. A program may
+// CheckLenient is like [Check], but accepts a [Typo] with which a stored schedule may tick. A program may
 // declare or add such a schedule at each start. Only the dispatcher knows whether that schedule is new.
 func CheckLenient(text, timezone, overlap string) error {
 	if !slices.Contains([]string{"", Skip, Wait, Replace}, overlap) {
@@ -56,7 +56,7 @@ func CheckLenient(text, timezone, overlap string) error {
 	if err != nil {
 		return err
 	}
-	// Only release 0.5.0 has accepted such a range, and it had no seconds.
+	// Only robfig/cron has accepted such a range, and only without seconds.
 	isNewRange := hasWildcardRange(text) && len(strings.Fields(text)) == 6
 	if isNewRange || !stored.ticks() {
 		return stored.Refusal

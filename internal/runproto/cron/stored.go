@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// A Stored is the expression of a stored schedule, which an earlier release may have accepted or read in another way.
+// A Stored is the expression of a stored schedule, which robfig/cron may have accepted or read in another way.
 type Stored struct {
 	*Expr
 	// Refusal is the error of [Parse]. The expression then keeps its earlier meaning, so that an upgrade stops no schedule.
 	Refusal error
-	// Change says how the days differ from those of 0.5.0. It is empty if they are the same.
+	// Change says how the days differ from those of robfig/cron. It is empty if they are the same.
 	Change string
-	// Widest ticks whenever Expr does or release 0.5.0 did. It is nil without a Change.
+	// Widest ticks whenever Expr does or robfig/cron would. It is nil without a Change.
 	Widest *Expr
 }
 
-// ParseStored reads the expression of a stored schedule. It accepts all that any release has accepted.
+// ParseStored reads the expression of a stored schedule. It accepts all that a schedule can have been stored with.
 func ParseStored(text, timezone string) (Stored, error) {
 	current, err := parse(text, timezone)
 	if err != nil {
@@ -37,16 +37,16 @@ func ParseStored(text, timezone string) (Stored, error) {
 	}
 	if current.fields.needsBothDays {
 		stored.Widest = &earlier
-		stored.Change = fmt.Sprintf("%q still ticks on days that match either day field, as in release 0.5.0; in a crontab, they must match both", text)
+		stored.Change = fmt.Sprintf("%q still ticks on days that match either day field, as when it was stored; in a crontab, they must match both", text)
 	} else {
 		stored.Widest = current
-		stored.Change = fmt.Sprintf("%q now ticks on days that match either day field, as in a crontab; in release 0.5.0, they had to match both", text)
+		stored.Change = fmt.Sprintf("%q now ticks on days that match either day field, as in a crontab; when it was stored, they had to match both", text)
 	}
 	return stored, nil
 }
 
-// hasPlainWildcard reports whether any item of a list is a wildcard without a step above 1. In release 0.5.0, that made a
-// day match only if both day fields did.
+// hasPlainWildcard reports whether any item of a list is a wildcard without a step above 1. In robfig/cron, that makes a
+// day match only if both day fields do.
 func hasPlainWildcard(list string) bool {
 	for item := range strings.SplitSeq(list, ",") {
 		span, stepText, _ := strings.Cut(item, "/")

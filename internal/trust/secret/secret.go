@@ -10,7 +10,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode"
 
@@ -39,15 +38,15 @@ var ErrWeak = errors.New("the secret is weak")
 
 // A Secret is one secret. It keeps only keys that follow from its text, and no verb of package fmt prints those.
 type Secret struct {
-	key     func() []byte
-	earlier Set // The first secret of a set has them for all.
+	key       func() []byte
+	undecoded Set // The first secret of a set has them for all.
 }
 
 // A Set has the secrets of one copy, the present one first. It is empty for a server that has no secret.
 type Set []Secret
 
 // Parse returns the secrets in text, which commas or space separate. Give it a variable or a file as it is, because
-// [Set.Earlier] depends on that. An error matches [ErrWeak] if a secret could be guessed. No error has any part of text.
+// [Set.Undecoded] depends on that. An error matches [ErrWeak] if a secret could be guessed. No error has any part of text.
 func Parse(text string) (Set, error) {
 	texts := split(usertext.Decode([]byte(text)), func(r rune) bool { return isQuote(r) || usertext.IsBlank(r) })
 	for i, one := range texts {
@@ -66,7 +65,7 @@ func Parse(text string) (Set, error) {
 	}
 	set, err := derive(texts)
 	if len(set) > 0 {
-		set[0].earlier, err = derive(earlierTexts(text, texts))
+		set[0].undecoded, err = derive(undecodedTexts(text, texts))
 	}
 	return set, err
 }
@@ -83,17 +82,6 @@ func split(text string, isPadding func(rune) bool) (texts []string) {
 
 func isQuote(r rune) bool { return r == '"' || r == '\'' }
 
-// earlierTexts returns what release 0.7.0 may have taken for the secrets clean: the bytes of given, and each of clean
-// after a byte order mark, in case the file has been saved again since.
-func earlierTexts(given string, clean []string) []string {
-	texts := slices.DeleteFunc(split(given, isQuote), func(one string) bool { return slices.Contains(clean, one) || weakness(one) != "" })
-	texts = texts[:min(len(texts), maxSecrets)]
-	for _, one := range clean {
-		texts = append(texts, "\uFEFF"+one)
-	}
-	return texts
-}
-
 func derive(texts []string) (Set, error) {
 	var set Set
 	for _, one := range texts {
@@ -104,15 +92,6 @@ func derive(texts []string) (Set, error) {
 		set = append(set, Secret{key: func() []byte { return key }})
 	}
 	return set, nil
-}
-
-// Earlier returns the secrets of s as release 0.7.0 has read them, which did not decode files. They serve only to open what
-// that release has sealed.
-func (s Set) Earlier() (earlier Set) {
-	for _, one := range s {
-		earlier = append(earlier, one.earlier...)
-	}
-	return earlier
 }
 
 // weakness returns why text could be guessed, or "".

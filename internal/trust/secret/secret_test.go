@@ -78,7 +78,7 @@ func TestEarlier_hasTheKeysOfRelease070(t *testing.T) {
 		if err != nil || len(set) != 1 || hex.EncodeToString(set[0].key()) != clean {
 			t.Fatalf("%q is not its visible text: %v", file, err)
 		}
-		if !slices.ContainsFunc(set.Earlier(), func(s Secret) bool { return hex.EncodeToString(s.key()) == key }) {
+		if !slices.ContainsFunc(set.Undecoded(), func(s Secret) bool { return hex.EncodeToString(s.key()) == key }) {
 			t.Errorf("%q has lost its earlier key", file)
 		}
 	}

@@ -1,4 +1,4 @@
-"""Reads from the format of an argument which of its integers are durations of Go, as release 0.7.0 has stored them."""
+"""Reads from the format "go-durations" of a stored argument which of its integers are durations of Go."""
 
 from __future__ import annotations
 

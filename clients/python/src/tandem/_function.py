@@ -13,13 +13,13 @@ from typing_extensions import Concatenate, ParamSpec, Self, Unpack
 from . import _repeats
 from ._background import RunOptions, headers_of
 from ._cron import Cron, add_schedule, remove_schedule
-from ._earlier import format_of_arguments
 from ._errors import BadValue, Error, OutputLost
 from ._io import Work
 from ._io_blocking import complete
 from ._logs import Logs
 from ._options import Options
 from ._parent import _handler_job
+from ._unformatted import format_of_arguments
 from ._wire import TAGS, LostAfter, Seconds
 
 if TYPE_CHECKING:

@@ -17,11 +17,11 @@ import pydantic
 from pydantic.fields import FieldInfo
 from typing_extensions import NotRequired, TypedDict
 
-from . import _earlier, _own_json, _schema, _tagged
+from . import _own_json, _schema, _tagged, _unformatted
 from ._classes import UNIONS, Declared
 from ._durations import durations_of, is_from_go
-from ._earlier import EXACT
 from ._errors import BadValue
+from ._unformatted import EXACT
 from ._values import BASE64, CONFIG, Codec, warn_of
 from ._wire import TAGS
 
@@ -120,7 +120,7 @@ class Signature:
 
     def _read(self, codec: Codec, message: Any, is_exact: bool | None) -> Any:
         if is_exact is None:
-            is_exact = _earlier.format_of_answer(message) == TAGS
+            is_exact = _unformatted.format_of_answer(message) == TAGS
         dropped: set[str] = set()
         try:
             value = codec.read(*_unpack(message), dropped) if is_exact else codec.read_answer(message, dropped)
@@ -138,7 +138,7 @@ class Signature:
 
         format is that of the job. A stored run may have none.
         """
-        return self.read_values(*self.check_names(message, format or _earlier.format_of_arguments(message)))
+        return self.read_values(*self.check_names(message, format or _unformatted.format_of_arguments(message)))
 
     def check_names(self, message: Any, format: str) -> tuple[dict[str, Any], Sequence[Any], str]:
         """Checks that message has the parameters, and returns what read_values takes. It runs no code of the app."""

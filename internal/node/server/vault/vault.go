@@ -11,7 +11,7 @@
 //	V3  The secrets of the copy that has last run open the vault.
 //	V4  Once a copy runs, a secret that no running copy has opens it no more.
 //	V5  A running copy puts back a vault that the database has lost.
-//	V6  A secret opens what release 0.7.0 has sealed with the bytes of its file. The copy then seals with the secret itself.
+//	V6  A secret opens what was sealed with the bytes of its file. The copy then seals with the secret itself.
 package vault
 
 import (
@@ -78,7 +78,7 @@ func Open(ctx context.Context, db *postgres.Shared, secrets secret.Set) (v *Vaul
 	if err != nil {
 		return nil, nil, err
 	}
-	dataKey := findDataKey(all, slices.Concat(secrets, secrets.Earlier()))
+	dataKey := findDataKey(all, slices.Concat(secrets, secrets.Undecoded()))
 	if dataKey == nil {
 		return nil, nil, blame(db, ErrWrongSecret)
 	}

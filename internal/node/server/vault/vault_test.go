@@ -108,12 +108,12 @@ func TestOpen_V6_sealsAgainWhatAByteOrderMarkHasSealed(t *testing.T) {
 	t.Parallel()
 	db := connect(t, pgtest.URL(t))
 	saved := must.Get(secret.Parse("\uFEFF5f1c09be7a3d48e2b6c0917fd4a85e23\r\n"))
-	check(t, Fill(t.Context(), db, saved.Earlier(), []byte("the keys"), ours, true))
+	check(t, Fill(t.Context(), db, saved.Undecoded(), []byte("the keys"), ours, true))
 	if _, _, err := Open(t.Context(), db, newSecret); !errors.Is(err, ErrWrongSecret) {
 		t.Errorf("another secret gives %v", err)
 	}
 	v := run(t, db, saved)
-	if own := []holding{v.own}; string(v.content) != "the keys" || findDataKey(own, oldSecret) == nil || findDataKey(own, saved.Earlier()) != nil {
+	if own := []holding{v.own}; string(v.content) != "the keys" || findDataKey(own, oldSecret) == nil || findDataKey(own, saved.Undecoded()) != nil {
 		t.Errorf("it has %q, or has not sealed that with the visible text alone", v.content)
 	}
 }

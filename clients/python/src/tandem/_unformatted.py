@@ -1,4 +1,4 @@
-"""Releases up to 0.6 record no format beside a value. Only what they store or send is judged by its content, here."""
+"""A stored run may have no format. Only its values are judged by their content, and only here."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 from . import _tagged
 from ._wire import PLAIN, TAGS
 
-EXACT = "$exact"  # By this last member, those releases know that arguments have tags, and that the caller reads them.
+EXACT = "$exact"  # Without a format, this last member says that arguments have tags, and that the caller reads them.
 
 
 def format_of_arguments(message: Any) -> str:
