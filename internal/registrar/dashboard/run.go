@@ -103,7 +103,7 @@ func (d *Dashboard) describeRun(ctx context.Context, id string, u user) (runDeta
 }
 
 // formatterFor returns a function that formats the result and the messages of run for people. Values may use the
-// encoding of package tagged for types that JSON lacks. For a run of an earlier release, only its record tells
+// encoding of package tagged for types that JSON lacks. For a run without a format, only its record tells
 // whether they do, so the callback reads it on demand. A failed read counts as a missing record.
 func (d *Dashboard) formatterFor(run journal.Run) tagged.View {
 	return tagged.NewView(func() bool {

@@ -19,7 +19,7 @@ const roundConverted = roundWritten / queue.MaxPart
 // A conversion has parts that are to become a content. It is stored as a note until that is done. Exactly one of its two
 // sources is set.
 type conversion struct {
-	Result  *partsOfRun `cbor:"1,keyasint,omitempty"` // A large result, as release 0.7.0 has kept it for a step.
+	Result  *partsOfRun `cbor:"1,keyasint,omitempty"` // A large result that was stored as parts, for a step.
 	Request *partsOfRun `cbor:"3,keyasint,omitempty"`
 
 	IsPrivate bool `cbor:"4,keyasint,omitempty"` // The arguments in Request stay out of the history.

@@ -67,7 +67,7 @@ func (ct *codeTable) load() {
 			continue
 		}
 		codes := n.Codes
-		if codes == nil { // Release 0.6.0 stores none.
+		if codes == nil { // A stored name may have none.
 			codes = []queue.Code{{}}
 		}
 		for _, c := range codes {

@@ -79,8 +79,8 @@
 //	    jobs that the cancel of a batch or an owner has met start no run either.
 //	Q19 A run that waits for a run, a batch or a tree begins after its success, and is
 //	    otherwise canceled, unless any end will do. A cycle is refused.
-//	Q20 A run that an earlier release has stored has all its options. If a dispatcher of
-//	    release 0.4 has dropped its plan, the run fails.
+//	Q20 A stored run has all its options, in whatever form it was stored. If it has lost
+//	    its plan, the run fails.
 //	Q21 The cause of a wait is known, or left out. It names no work of another owner, and
 //	    takes no read of the store and no commit.
 //	Q22 A tree shares the existing runs that its starts have got. Its end and outcome

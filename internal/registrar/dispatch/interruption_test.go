@@ -30,7 +30,7 @@ func (w *world) endsAs(run journal.Run, state string) bool {
 func TestWork_Q30StartsAgainOnlyAfterAnInterruption(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
-		for kind, want := range map[runopt.Kind][]string{runopt.Work: {journal.RunCanceled, journal.RunLost}, runopt.Call: nil, runopt.Stored07: nil} {
+		for kind, want := range map[runopt.Kind][]string{runopt.Work: {journal.RunCanceled, journal.RunLost}, runopt.Call: nil, runopt.NoKind: nil} {
 			for _, state := range []string{journal.RunCanceled, journal.RunLost, journal.RunFailed, journal.RunDeadline, journal.RunOK} {
 				run := w.begins(a, w.add(plainOfKind(kind)))
 				w.newTerm()

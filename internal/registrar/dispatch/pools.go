@@ -69,11 +69,11 @@ type nameNote struct {
 
 // A nameData is the data of the note of a name.
 type nameData struct {
-	queue.Pool           // The last declaration. Release 0.4 knows only this part.
+	queue.Pool           // The last declaration.
 	Variants   []variant `cbor:"32,keyasint,omitempty"` // The oldest first.
 	// Exists says for the endpoints of accepted runs whether any actor is known to have had them.
 	Exists map[string]bool `cbor:"33,keyasint,omitempty"`
-	// Codes has the code that the actors run, or have lately run. A zero Code stands for any. Release 0.6.0 drops them.
+	// Codes has the code that the actors run, or have lately run. A zero Code stands for any.
 	Codes []queue.Code `cbor:"34,keyasint,omitempty"`
 }
 
@@ -135,7 +135,7 @@ func (d nameData) knownEndpoints() (all []string) {
 }
 
 // adopt loads the stored record n, which has what pools declared under one actor name. It ignores a damaged record.
-// Release 0.4 stored only the last declaration, which then becomes the only one in d.Variants. A new revision of the
+// A record may have only the last declaration, which then becomes the only one in d.Variants. A new revision of the
 // known record always applies; of two different records for one name, the newer wins.
 func (pt *poolTable) adopt(n *store.Note) {
 	var d nameData
@@ -266,7 +266,7 @@ func refuseOwner(owner string) queue.Answer {
 func (pt *poolTable) expire() {
 	for name, n := range pt.names {
 		switch age := pt.round.now.Sub(n.note.Changed); {
-		case actorname.IsEntity(name): // A dispatcher of release 0.5.0 notes each key.
+		case actorname.IsEntity(name): // A store may have a note for each key.
 			pt.round.deleteNote(n.note)
 			delete(pt.names, name)
 		case age < rewriteNameAfter:

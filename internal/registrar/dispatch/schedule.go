@@ -84,7 +84,7 @@ type scheduleData struct {
 	LastRun  identity.UUID `cbor:"35,keyasint,omitzero"`
 	LastAt   time.Time     `cbor:"36,keyasint,omitzero"`
 	Skipped  int           `cbor:"37,keyasint,omitempty"`
-	// DaysAccepted is false for an expression that release 0.5.0 has stored, until somebody changes it or resumes the
+	// DaysAccepted is false for an expression that was stored under the rules of robfig/cron, until somebody changes it or resumes the
 	// schedule.
 	DaysAccepted bool `cbor:"38,keyasint,omitempty"`
 
@@ -165,7 +165,7 @@ func (st *scheduleTable) nextWake() (_ time.Time, ok bool) {
 }
 
 // readExpression parses the cron expression of d into c. It sets a warning if a new schedule could not use this one
-// (Refusal), or if release 0.5.0 had other days for it (Change) and the owner did not accept the new ones yet. In both
+// (Refusal), or if it had other days when it was stored (Change) and the owner did not accept the new ones yet. In both
 // cases, c keeps all its ticks.
 func (c *schedule) readExpression(d *scheduleData, logger *slog.Logger) {
 	stored, err := cron.ParseStored(d.Cron, d.Timezone)
@@ -180,7 +180,7 @@ func (c *schedule) readExpression(d *scheduleData, logger *slog.Logger) {
 		c.warning = "warning: " + stored.Change + "; change the expression, or resume the schedule to accept the days of a crontab"
 	}
 	if c.warning != "" {
-		// Log: An earlier release has stored a cron expression that has a typo, or that means other days today.
+		// Log: A stored cron expression has a typo, or means other days than when it was stored.
 		logger.Warn("schedule needs review", slog.String("schedule", d.Name), slog.String("owner", d.Owner), slog.String("reason", c.warning))
 	}
 }

@@ -100,7 +100,7 @@ func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused que
 		return refused
 	}
 	check := cron.Check
-	if c.Cron == next.Cron { // A program may add its schedules at each start, and an earlier release has taken this one.
+	if c.Cron == next.Cron { // A program may add its schedules at each start, and this one is stored already.
 		check = cron.CheckLenient
 	}
 	if err := check(next.Cron, next.Timezone, next.Overlap); err != nil {
@@ -110,7 +110,7 @@ func (st *scheduleTable) put(next *queue.Schedule, isDeclared bool) (refused que
 		// Mark the times up to now as used, so that no run is made up for them.
 		c.Past = c.Past.Start(st.round.now)
 	}
-	// An expression that release 0.5.0 stored may now match other days. It keeps its old ones until DaysAccepted is set.
+	// A stored expression may now match other days. It keeps its old ones until DaysAccepted is set.
 	// Only a new expression sets it, because a program may add its schedules again at each start, before anyone reads
 	// the warning.
 	if c.Cron != next.Cron {
@@ -172,7 +172,7 @@ func (st *scheduleTable) runNow(c *schedule, id identity.UUID) queue.Answer {
 
 // change pauses, resumes or removes c, and returns a refusal, or the zero Answer on success. A resumed schedule fires
 // only for times from now on, so the runs missed in the pause are not made up. One that was not paused keeps a run that
-// is due. Resuming also accepts the days of a crontab for an expression that release 0.5.0 has read in another way.
+// is due. Resuming also accepts the days of a crontab for an expression that had other days when it was stored.
 //
 // A schedule that a live pool may still declare in its code cannot be removed, because it would come back. The ids of
 // recent removals are kept, so that a repeated request succeeds.

@@ -65,7 +65,7 @@ func (st *scheduleTable) noteActors(d *goworker.Declaration, needsProof bool) *g
 }
 
 // find returns the schedule with that key, or nil. A client that names no owner for ACTOR/ENDPOINT asks for that of
-// app:ACTOR. It gets the declared schedule of any owner, unless a dispatcher of release 0.5.0 has stored several.
+// app:ACTOR. It gets the declared schedule of any owner, unless the store has several.
 func (st *scheduleTable) find(key queue.ScheduleKey) (found *schedule) {
 	actor, _, _ := strings.Cut(key.Name, "/")
 	if c := st.all[key]; c != nil || key.Owner != queue.AppOwner(actor) {

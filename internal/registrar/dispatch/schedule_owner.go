@@ -29,7 +29,7 @@ func (st *scheduleTable) isDeclared(name string) bool {
 func (st *scheduleTable) move(c *schedule, next *queue.Schedule) {
 	// Log: An app names another owner than before. The next runs of its schedule belong to `owner`.
 	st.cfg.Logger.Info("schedule has a new owner", slog.String("schedule", c.Name), slog.String("owner", next.Owner))
-	if twin := st.all[next.ScheduleKey]; twin != nil { // A dispatcher of release 0.5.0 has added it.
+	if twin := st.all[next.ScheduleKey]; twin != nil { // A store may have it under both owners.
 		if c.Paused != "" {
 			st.pause(twin, c.Paused)
 		}

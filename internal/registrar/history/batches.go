@@ -36,7 +36,7 @@ func (h *History) Counted(ids []identity.UUID) (found []journal.Run, incomplete 
 	for _, e := range entries {
 		if e != nil && e.Record != nil {
 			r := e.Record.Run
-			// This differs only for runs that release 0.3 marked as lost without changing their state.
+			// This differs only for runs with the verdict store.Lost.
 			r.State = e.State()
 			found = append(found, r)
 		}

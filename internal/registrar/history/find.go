@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 // Find returns the runs that q selects.
@@ -233,7 +233,7 @@ func (s *search) refreshFromNodes() (isChanged bool) {
 // displayedRun returns the run of e as users should see it. The stored state holds if the run is over, waits in the
 // queue, or is on a node that answers. Otherwise the run is unknown. If the store or a registrar was recently out of
 // reach (mayLackEnds), it is only flagged as unconfirmed, because its end may still be on its way to the store. The
-// last cases are for records that release 0.3 marked as lost without changing their state.
+// last case is for records with the verdict [store.Lost].
 func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	r := e.Record.Run
 	n, isAlive := c.nodes[r.Node]
@@ -299,10 +299,7 @@ func (s *search) result() journal.RunList {
 		if !s.q.Private {
 			r.Summary = ""
 		}
-		// Users must not see two things that earlier releases left in summaries: the tags for Python types, such as
-		// "$tuple", and the job's standard input.
-		untagSummary(&r)
-		r.HideStdin()
+		records.CleanSummary(&r)
 		list.Runs = append(list.Runs, r)
 	}
 	if s.failure == nil {
@@ -382,15 +379,9 @@ func (h *History) ReadRecord(id identity.UUID) (*journal.RunRecord, error) {
 	judged := []journal.Run{h.snapshotOf(everyNode).displayedRun(e)}
 	h.forecast(judged)
 	record.Run = judged[0]
-	// Users must not see two things that earlier releases left in records: the tags for Python types in the summary of
-	// the arguments, such as "$tuple", and the job's standard input.
-	untagSummary(&record.Run)
-	record.HideStdin()
+	records.Clean(&record)
 	return &record, h.uncertainAfter(h.addTail(h.lifetime, &record))
 }
-
-// untagSummary removes the tags that earlier releases have left in the summary of a Python function's run.
-func untagSummary(r *journal.Run) { r.Summary = string(tagged.Summary(r.Format, []byte(r.Summary))) }
 
 // Output returns the tail of the output of r, a run or a failed call. It asks the node if that still has the output
 // (r.Kept), and otherwise reads the stored record. Without a record, the output is nil.

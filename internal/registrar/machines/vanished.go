@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A stage says how far a node has come. It only rises. It is zero for a command, and in the records of release 0.5.0, whose
+// A stage says how far a node has come. It only rises. It is zero for a command, and in records without one, whose
 // absent machines may well have stopped in order.
 type stage int
 

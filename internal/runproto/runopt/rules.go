@@ -13,8 +13,8 @@ type Kind uint8
 
 // The kinds of runs.
 const (
-	// Stored07 is a run that release 0.7.0 or an earlier one has stored. Only its options have it repeated.
-	Stored07 Kind = iota
+	// NoKind is a run that was stored without a kind. Only its options have it repeated.
+	NoKind Kind = iota
 	// Work is queued work. It starts again when Tandem or its machine has interrupted it, and waits for its code.
 	Work
 	// Call is a call that waits in the queue. Its caller sees each failure, so it is repeated only on request.
@@ -71,11 +71,11 @@ func Resolve(kind Kind, run *Options, function Policy) Rules {
 	}
 	r.Retries = counted.Retries
 	isRepeatable := kind == Work && !counted.NoRetries
-	isOnce := own.NoRetries && kind != Stored07 // That overrides all that the function says about repeats.
+	isOnce := own.NoRetries && kind != NoKind // That overrides all that the function says about repeats.
 	if isOnce {
 		r.functionLease = 0
 	}
-	if kind == Stored07 && cmp.Or(own.RetryOn, function.RetryOn) == 0 {
+	if kind == NoKind && cmp.Or(own.RetryOn, function.RetryOn) == 0 {
 		r.RetryOn = OnError | OnDrained
 	}
 	switch {

@@ -79,10 +79,10 @@ func TestResolve_repeatsInterruptedWorkUnlessItSaysOtherwise(t *testing.T) {
 		{runopt.Call, "retries=2", "", "2 on error,drained,lost; lease 15m"},
 		{runopt.Call, "", "at-least-once=true", preset},
 
-		{runopt.Stored07, "", "", ""},
-		{runopt.Stored07, "retries=2", "", "2 on error,drained"},
-		{runopt.Stored07, "retries=0", "requeue-on-drain=true", "drains"},
-		{runopt.Stored07, "", "at-least-once=true", preset},
+		{runopt.NoKind, "", "", ""},
+		{runopt.NoKind, "retries=2", "", "2 on error,drained"},
+		{runopt.NoKind, "retries=0", "requeue-on-drain=true", "drains"},
+		{runopt.NoKind, "", "at-least-once=true", preset},
 	} {
 		rules := runopt.Resolve(c.kind, options(t, c.run), options(t, c.function).Policy())
 		if got := repeats(&rules); got != c.want {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
@@ -26,4 +27,17 @@ func UpgradeRun(r *journal.Run) {
 			r.CanceledAfter, _, _ = strings.Cut(rest, " ")
 		}
 	}
+}
+
+// CleanSummary removes two things that earlier releases have left in the summary of r, and that users must not see: the tags
+// for Python types, such as "$tuple", and the job's standard input. It is for a copy that is about to be shown.
+func CleanSummary(r *journal.Run) {
+	r.Summary = string(tagged.Summary(r.Format, []byte(r.Summary)))
+	r.HideStdin()
+}
+
+// Clean is like [CleanSummary], and also removes the standard input from the arguments of r.
+func Clean(r *journal.RunRecord) {
+	CleanSummary(&r.Run)
+	r.HideStdin()
 }

@@ -76,7 +76,7 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		client:      clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
 		mayMismatch: a.MayMismatch, code: req.Wants[a.Want].Code(), isPrefetched: isPrefetched, mayPrefetch: a.MayPrefetch,
 	}
-	// Entries that release 0.4 stored have no limits.
+	// A stored entry may have no limits.
 	if limits := a.Waiting.Limits; limits != nil {
 		taken.timeout = limits.Timeout
 	}

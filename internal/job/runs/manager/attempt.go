@@ -68,8 +68,8 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 	r.retriesTimeout = hasRetry && rules.RetryOn&runopt.OnTimeout != 0
 	retriesDrain := hasRetry && rules.RetryOn&runopt.OnDrained != 0
 	r.repeatsDrain = r.Run.MayRetry() && (rules.RequeueOnDrain || retriesDrain)
-	// Release 0.7.0 has not stored the end of the input. Such a run took no data there, so only its first attempt waits.
-	if kind == runopt.Stored07 && rules.RepeatsLoss() && r.Run.Attempt > 1 {
+	// A run of this kind has no stored end of its input. It took no data there, so only its first attempt waits.
+	if kind == runopt.NoKind && rules.RepeatsLoss() && r.Run.Attempt > 1 {
 		spec.NoInput = true
 	}
 	if spec.NoInput {

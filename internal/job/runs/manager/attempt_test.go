@@ -167,7 +167,7 @@ func TestAttempt_R16SaysWhetherARetryMayFollow(t *testing.T) {
 
 func TestAttempt_ofRelease070WaitsForNoInputAfterALoss(t *testing.T) {
 	t.Parallel()
-	for kind, want := range map[runopt.Kind]bool{runopt.Stored07: true, runopt.Work: false} {
+	for kind, want := range map[runopt.Kind]bool{runopt.NoKind: true, runopt.Work: false} {
 		inWorld(t, Limits{}, func(w *world) {
 			spec := job.Spec{Options: runopt.Options{Retries: new(1), RetryOn: runopt.OnLost}}
 			r := &run{output: new(output), assignment: &assignment{run: journal.Run{Attempt: 2, Retries: 1}}}

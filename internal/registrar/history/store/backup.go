@@ -62,7 +62,7 @@ func badBackup(format string, args ...any) error {
 	return &BadBackupError{fmt.Sprintf(format, args...)}
 }
 
-// IsBackup reports whether r begins like a backup of any release.
+// IsBackup reports whether r begins like a backup of any version.
 func IsBackup(r *bufio.Reader) bool {
 	start, _ := r.Peek(len(backupPrefix)) // After a failure it is too short.
 	return string(start) == backupPrefix
