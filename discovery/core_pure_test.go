@@ -23,6 +23,7 @@ func TestCore_isPure(t *testing.T) {
 	wireImports := slices.Concat(imports, []string{
 		"bytes", "encoding/binary", "hash/fnv", "math", "strconv", "unicode/utf8",
 		"github.com/fxamacker/cbor/v2", "github.com/google/uuid", module + "internal/base/must", module + "internal/base/namespace",
+		module + "internal/base/release",
 	})
 	fset := token.NewFileSet()
 	core := parseSources(t, fset, "core*.go")

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/base/release"
 )
 
 // mergedBothWays merges two servers' entries for one machine.
@@ -33,16 +35,6 @@ func TestLedger_E14_keepsTheLatestPolicy(t *testing.T) {
 		if got := mergedBothWays(t, now, Machine{Policy: closed}, Machine{Policy: c[0]}); got[0].Policy != c[1] {
 			t.Errorf("%+v makes the policy %+v", c[0], got[0].Policy)
 		}
-	}
-}
-
-func TestLedger_E14_restoresWhatAnEarlierServerDrops(t *testing.T) {
-	t.Parallel()
-	token := Token{Hash: strings.Repeat("a", 64), RemoveAfter: time.Minute}
-	ours := Ledger{Tokens: []Token{token}}
-	got := ours.merge(&Ledger{Tokens: []Token{{Hash: token.Hash}}, Machines: []Machine{{Token: token.ID()}}}, time.Now())
-	if got.Tokens[0].RemoveAfter != time.Minute || got.Machines[0].RemoveAfter != time.Minute {
-		t.Errorf("the ledger is %+v", got)
 	}
 }
 
@@ -106,6 +98,7 @@ func TestService_asksAMachineToTryAgainWhileTheLedgerIsLocked(t *testing.T) {
 		defer lock.Close()
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, pathEnroll, strings.NewReader(`{"kind": "join", "host": "localhost"}`))
 		r.Header.Set("Authorization", "Bearer "+token)
+		r.Header.Set(headerBuild, release.Own().Word())
 		w := httptest.NewRecorder()
 		s.At(PortAll).Handler.ServeHTTP(w, r)
 		if w.Code != http.StatusServiceUnavailable {

@@ -18,10 +18,11 @@ const mismatchLogPause = time.Minute
 // checkProtocol refuses a machine or a server of another protocol, before it uses up a token or changes the list of
 // servers. A login needs only the HTTP API, and so may be of any release.
 func (s *Service) checkProtocol(r *http.Request, kind Kind) error {
-	if kind != Join && kind != JoinServer {
+	joiner := map[Kind]string{Join: "the joining machine", JoinServer: "the joining server"}[kind]
+	if joiner == "" {
 		return nil
 	}
-	err := release.ParseBuild(r.Header.Get(headerBuild)).Check("the machine that asks", "server "+s.Name)
+	err := release.ParseBuild(r.Header.Get(headerBuild)).Check(joiner, "server "+s.Name)
 	if err == nil {
 		return nil
 	}
