@@ -57,7 +57,7 @@ func TestBacklog_waitsForEveryPool(t *testing.T) {
 	}
 }
 
-// The waiting jobs of a node share an item. A caller of the release before waits in the same queue.
+// The waiting jobs of a node share an item. A manager of runs waits in the same queue.
 func TestBacklog_sharesAnItem(t *testing.T) {
 	t.Parallel()
 	const waiting = 20
@@ -83,21 +83,17 @@ func TestBacklog_sharesAnItem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := c.client.Internal(door.Key{}).As(t.Context(), "old", identity.New())
-	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
-	if _, err := queueTask.Open(old, to, spread.Ask{Queues: 1, Waited: time.Hour}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
+	manager := c.client.Internal(door.Key{}).As(t.Context(), "manager", identity.New())
+	type waiter = cluster.Parent[cluster.None, spread.Turn, cluster.None]
+	if _, err := queueTask.Open(manager, to, cluster.None{}, func(ctx context.Context, l *waiter, first spread.Turn) error {
 		c.stop()
-		if first.Invited || first.Busy != 1 {
-			return fmt.Errorf("its position is %+v", first)
+		if first.Invited {
+			return errors.New("the caller was invited while the worker was busy")
 		}
-		for _, err := range l.All(ctx) {
-			if err == nil {
-				err = l.Send(ctx, cluster.None{})
+		for turn, err := range l.All(ctx) {
+			if err != nil || turn.Invited {
+				return err
 			}
-			if err == nil {
-				_, err = shell.Open(old, to, Run{Args: []string{"true"}}, func(context.Context, *cluster.Parent[cluster.None, string, any], any) error { return nil })
-			}
-			return err
 		}
 		return errors.New("the caller was not invited")
 	}); err != nil {

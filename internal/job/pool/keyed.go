@@ -152,8 +152,6 @@ func (k *Keyed) Stats() Stats {
 	sum.Workers = k.cfg.Workers
 	// Capacity is how many jobs may run at once, and the worker of a key runs one at a time.
 	sum.Capacity = k.cfg.Workers
-	// Share splits a waiting job among the pools that could run it. The job of a key waits only here.
-	sum.Share = float64(sum.Queued)
 	// The pool is down if several starts in a row failed, and no worker is ready.
 	sum.Down = k.failedStarts >= downAfter && sum.Idle+sum.Busy == 0
 	return sum

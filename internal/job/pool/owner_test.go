@@ -47,8 +47,8 @@ func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {
 			return err
 		}},
 		"queue": {programs, func(ctx context.Context, p *cluster.Portal) error {
-			const queue = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
-			_, err := queue.Open(ctx, p, spread.Ask{}, func(context.Context, *cluster.Parent[cluster.None, spread.AskReply, cluster.None], spread.AskReply) error {
+			const queue = cluster.Task[cluster.None, spread.Turn, cluster.None, spread.Turn, cluster.None](spread.Endpoint)
+			_, err := queue.Open(ctx, p, cluster.None{}, func(context.Context, *cluster.Parent[cluster.None, spread.Turn, cluster.None], spread.Turn) error {
 				return nil
 			})
 			return err
@@ -93,7 +93,7 @@ func TestFair_secondOwnerGetsTheNextWorker(t *testing.T) {
 	}
 	waiting := func() (share float64) {
 		for _, p := range c.pools {
-			share += p.Stats().Share
+			share += float64(p.Stats().Queued)
 		}
 		return math.Round(share)
 	}

@@ -241,7 +241,6 @@ func (p *Pool) Stats() Stats {
 	s.Busy = now.Busy
 	s.Dying = now.Stopping
 	s.Queued = now.Queued
-	s.Share = now.Share
 	s.Workers = p.config().Workers + now.Further
 	s.Running = now.Running
 	s.Capacity = now.Capacity + now.Further*p.config().Concurrency

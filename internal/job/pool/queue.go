@@ -14,7 +14,7 @@ import (
 // These are the endpoints at which callers join the queue, see package spread.
 const (
 	backlogTask = cluster.Task[spread.Demand, spread.Status, spread.Demand, spread.Status, cluster.None](spread.BacklogEndpoint)
-	queueTask   = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
+	queueTask   = cluster.Task[cluster.None, spread.Turn, cluster.None, spread.Turn, cluster.None](spread.Endpoint)
 )
 
 // keepCaller admits a caller that waits for a worker before it sends a job. It creates a placeholder job, which serve
@@ -168,17 +168,16 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	return s, ok
 }
 
-// serveQueue serves a caller that waits for a worker before it sends its one job. It replies at once with the caller's
-// position, and again with an invitation when a worker is free, unless the first reply already had that. It returns
-// when the caller leaves or its job arrives.
-func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskReply, cluster.None, spread.AskReply], a spread.Ask) (cluster.None, error) {
+// serveQueue serves a caller that waits for a worker. It replies at once, and again with an invitation when a worker is
+// free, unless the first reply already had that. It returns when the caller leaves.
+func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.Turn, cluster.None, spread.Turn], _ cluster.None) (cluster.None, error) {
 	p := e.pool
 	// j holds the caller's place in the queue, and is signaled when a worker is free for it.
 	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
 		p.mu.Lock()
-		p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: c.Peer().UUID}, Ask: a})
-		now, hasEnded := p.scheduler.Stats(), p.jobs[j.id] == nil
-		reply := spread.AskReply{Invited: j.takeSignal(), Ahead: p.scheduler.Ahead(j.id), Busy: now.Running, Of: now.Capacity}
+		p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: c.Peer().UUID}})
+		hasEnded := p.jobs[j.id] == nil
+		reply := spread.Turn{Invited: j.takeSignal()}
 		p.mu.Unlock()
 		if hasEnded { // The pool is full, or closed.
 			return nil
@@ -193,10 +192,7 @@ func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.AskRe
 				}
 			})
 		}
-		for _, err := range c.All(j.activeCtx) {
-			if err == nil { // The only message says that the caller sends its job.
-				p.tellScheduler(scheduler.Input{Event: scheduler.Confirmed, Job: j.id})
-			}
+		for range c.All(j.activeCtx) { // It ends when the caller leaves.
 		}
 		return err
 	})

@@ -26,8 +26,8 @@ func (p *Pool) Reserve(ctx context.Context, owner string) (*Reservation, error) 
 	// j is a placeholder in the queue, which is notified when it gets a worker.
 	j := &job{ctx: ctx, owner: owner, isReservation: true, notify: make(chan struct{}, 1), ended: make(chan struct{}), activeCtx: ctx, cancelActive: func() {}}
 	p.mu.Lock()
-	// The real caller is not known yet, so a fresh id stands in. It waits in this one queue only.
-	p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}, Ask: spread.Ask{Queues: 1}})
+	// The real caller is not known yet, so a fresh id stands in.
+	p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: identity.New()}})
 	if p.IsCordoned() {
 		p.tellSchedulerLocked(scheduler.Input{Event: scheduler.Revoked, Job: j.id})
 	}

@@ -2,9 +2,8 @@ package pool
 
 // Stats are numbers about a pool.
 type Stats struct {
-	Starting, Idle, Busy, Dying int     // Workers, now.
-	Queued                      int     // Jobs that wait, now.
-	Share                       float64 // Like Queued, but a job that waits for n pools counts as 1/n.
+	Starting, Idle, Busy, Dying int // Workers, now.
+	Queued                      int // Jobs that wait, now.
 
 	Workers           int    // The number of slots, and of the further workers that live now.
 	Running, Capacity int    // Jobs that run, and how many may run at once.

@@ -7,10 +7,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 )
 
-// fullWeight is the weight of a job that counts in this queue only. A caller in n queues weighs fullWeight/n in
-// each. The value is divisible by all numbers from 1 to Fanout, so sums are exact.
-const fullWeight = 720720
-
 // A Caller identifies the sender of a job.
 type Caller struct {
 	ID    identity.UUID
@@ -38,7 +34,6 @@ type item struct {
 	grew   time.Time // When its newest job began to wait.
 	serial uint64    // Orders items with equal times.
 
-	queues     int         // For oneCaller: in how many queues it waits.
 	subscriber *subscriber // For backlogItem and invitationItem.
 	number     int         // For invitationItem: see Reply.Invitation.
 
@@ -82,12 +77,12 @@ func (it *item) size() int {
 	}
 }
 
-// weight returns how much the item counts toward the limits of the queue; see fullWeight.
+// weight returns how many jobs the item counts toward the limits of the queue.
 func (it *item) weight() int64 {
 	if it.isPending() {
 		return 0
 	}
-	return int64(it.size()) * fullWeight / int64(max(1, it.queues))
+	return int64(it.size())
 }
 
 // A lane holds items that are served in the order of their age.

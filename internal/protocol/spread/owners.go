@@ -59,7 +59,7 @@ type mostJobs struct{}
 
 func (mostJobs) position(o *owner) *int { return &o.inLargest }
 func (mostJobs) before(a, b *owner) bool {
-	more := a.total.weight - b.total.weight + int64(a.workers()-b.workers())*fullWeight
+	more := a.total.weight - b.total.weight + int64(a.workers()-b.workers())
 	return more > 0 || more == 0 && newestJob{}.before(a, b)
 }
 
@@ -217,5 +217,5 @@ func (q *Queue) aheadInTurns(it *item) int64 {
 // reports whether it has; see [Queue.Refuse].
 func (q *Queue) RefuseOwner(id uint64) bool {
 	it := q.items[id]
-	return it != nil && q.Policy.Queue != 0 && q.refuseNew(it, it.owner.total.weight-int64(max(0, q.Policy.Queue))*fullWeight)
+	return it != nil && q.Policy.Queue != 0 && q.refuseNew(it, it.owner.total.weight-int64(max(0, q.Policy.Queue)))
 }

@@ -107,7 +107,7 @@ func TestPolicy_fullQueueRefusesTheFlood(t *testing.T) {
 func TestPolicy_prefetchesNothing(t *testing.T) {
 	q := Queue{Policy: Policy{Fair: true}}
 	q.Took(time.Time{}, time.Millisecond)
-	q.Join(time.Time{}, 1, Caller{Owner: "a"}, Ask{})
+	q.Join(time.Time{}, 1, Caller{Owner: "a"})
 	if id, _, ok := q.Next(time.Time{}, 0, 4); ok {
 		t.Errorf("%d was invited while no worker is free", id)
 	}

@@ -14,9 +14,8 @@ import (
 // sent by ordinary calls. Events, spans and metrics leave these contexts out.
 const BacklogEndpoint = "pool:backlog"
 
-// Endpoint is like [BacklogEndpoint], but for one job. The manager of runs uses it. The caller sends
-// an [Ask], and gets an [AskReply] at once and another one when it is invited. It then confirms with a message, unless
-// Ask.Single is set, and sends its job.
+// Endpoint is like [BacklogEndpoint], but for one job. The manager of runs uses it. The caller gets a [Turn] at
+// once, and another one when it is invited.
 const Endpoint = "pool:line"
 
 // IsQueue reports whether an endpoint is one of the two at which jobs wait for a worker.
@@ -32,8 +31,7 @@ const DefaultEndpoint = "run"
 // Function returns the name by which users know an endpoint, which lacks the [ProgramSuffix].
 func Function(endpoint string) string { return strings.TrimSuffix(endpoint, ProgramSuffix) }
 
-// Fanout is the number of subscriptions that a backlog opens as soon as a job has to wait, and the limit of
-// [Ask].Queues.
+// Fanout is the number of subscriptions that a backlog opens as soon as a job has to wait.
 const Fanout = 16
 
 // A WantedKey is the context key for the endpoints of which a job needs one, as a []string. If the ctx of a search has
@@ -124,17 +122,7 @@ func (s *Status) Lacks(endpoints []string) bool {
 	return s.Endpoints != "" && len(endpoints) > 0
 }
 
-// An Ask describes the job with which a caller joins a queue at [Endpoint].
-type Ask struct {
-	Queues int           `cbor:"lines"`  // How many queues the caller will join, including this one.
-	Waited time.Duration `cbor:"waited"` // How long the job has waited.
-	Single bool          `cbor:"single"` // The caller has no other job, so it need not confirm.
-}
-
-// An AskReply tells such a caller its position in the queue.
-type AskReply struct {
-	Invited bool `cbor:"called"` // The caller shall send its job.
-	Ahead   int  `cbor:"ahead"`  // How many jobs and callers are before it.
-	Busy    int  `cbor:"busy"`   // How many workers are busy.
-	Of      int  `cbor:"of"`     // How many workers the pool has.
+// A Turn answers a caller at [Endpoint].
+type Turn struct {
+	Invited bool `cbor:"called"` // A worker is held for the caller.
 }

@@ -100,13 +100,9 @@ func (it *item) mayBeFor(job *item) bool {
 	return it.caller == job.caller || it.kind == invitationItem && it.caller.Owner == job.caller.Owner
 }
 
-// Confirm records that the caller of the item id is sending its job. taken reports whether the job had arrived
-// already and has now replaced the item.
-func (q *Queue) Confirm(id uint64) (taken bool) { return q.ConfirmFor(id, identity.UUID{}) }
-
-// ConfirmFor records that sender, or the waiting caller if sender is zero, is sending the job of the item id. taken
+// Confirm records that sender, or the waiting caller if sender is zero, is sending the job of the item id. taken
 // reports whether the job had already arrived.
-func (q *Queue) ConfirmFor(id uint64, sender identity.UUID) (taken bool) {
+func (q *Queue) Confirm(id uint64, sender identity.UUID) (taken bool) {
 	it := q.items[id]
 	return it != nil && it.kind == oneCaller && q.confirm(it, cmp.Or(sender, it.caller.ID)) != 0
 }
@@ -137,12 +133,9 @@ func (q *Queue) endInvitation(invitation *item) (left uint64) {
 	return q.leaveIfDone(invitation.subscriber.item)
 }
 
-// Join adds a waiting caller with one job. The time that it has waited elsewhere counts for its position.
-func (q *Queue) Join(now time.Time, id uint64, caller Caller, a Ask) {
-	q.insert(&item{
-		id: id, kind: oneCaller, since: now.Add(-max(0, a.Waited)), caller: caller,
-		queues: min(max(1, a.Queues), Fanout), confirmed: a.Single,
-	})
+// Join adds a waiting caller with one job.
+func (q *Queue) Join(now time.Time, id uint64, caller Caller) {
+	q.insert(&item{id: id, kind: oneCaller, since: now, caller: caller})
 }
 
 // Remove removes a job or caller, and reports whether it was there.
@@ -292,13 +285,13 @@ func (q *Queue) Refuse(id uint64, limit int) bool {
 	if it.kind == arrivedJob && last != nil && last.usesCredit() {
 		return false
 	}
-	return q.refuseNew(it, q.total.weight-int64(limit)*fullWeight)
+	return q.refuseNew(it, q.total.weight-int64(limit))
 }
 
 // refuseNew refuses up to the weight excess of what has just been added to the item, and reports whether that is anything.
 func (q *Queue) refuseNew(it *item, excess int64) bool {
 	if it.kind == backlogItem {
-		excess = min(excess, int64(it.subscriber.added)*fullWeight)
+		excess = min(excess, int64(it.subscriber.added))
 	}
 	isRefused := excess > 0 && it.weight() > 0
 	if isRefused {
@@ -325,7 +318,7 @@ func (q *Queue) cut(it *item, excess int64) {
 // Trim refuses the newest waiting jobs of one item, as Refuse does, if more than limit jobs wait; otherwise ok is
 // false. A fair queue chooses among those of the owner that has the most jobs.
 func (q *Queue) Trim(limit int) (id uint64, ok bool) {
-	most := int64(limit) * fullWeight
+	most := int64(limit)
 	if q.total.weight <= most {
 		return 0, false
 	}
@@ -340,26 +333,23 @@ func (q *Queue) Trim(limit int) (id uint64, ok bool) {
 	return it.id, true
 }
 
-// jobsOf returns how many jobs have that weight, rounded up.
-func jobsOf(weight int64) int { return int(min((weight+fullWeight-1)/fullWeight, maxJobs)) }
+// jobsOf returns weight as a number of jobs that a message can have.
+func jobsOf(weight int64) int { return int(min(weight, maxJobs)) }
 
-// Waiting returns how many jobs wait and count here, rounded up. A caller in n queues counts as 1/n of a job.
+// Waiting returns how many jobs wait and count here.
 func (q *Queue) Waiting() int { return jobsOf(q.total.weight) }
-
-// Share returns how many jobs wait here, unrounded, so that the sum over all pools of a name counts each job once.
-func (q *Queue) Share() float64 { return float64(q.total.weight) / fullWeight }
 
 // A Waiter is a job, a caller or a backlog in a [Queue].
 type Waiter struct {
 	ID    uint64
 	Since time.Time // When its oldest job began to wait. For a backlog, another pool may have taken that job since.
-	Jobs  float64   // Its part of [Queue.Share].
+	Jobs  float64   // Its part of [Queue.Waiting].
 }
 
 // Waiters yields what waits, in no order.
 func (q *Queue) Waiters(yield func(Waiter) bool) {
 	for id, it := range q.items {
-		if !yield(Waiter{id, it.since, float64(it.weight()) / fullWeight}) {
+		if !yield(Waiter{id, it.since, float64(it.weight())}) {
 			return
 		}
 	}

@@ -24,7 +24,7 @@ func (m *Machine) submit(in Input) {
 		m.update(in)
 	// The caller waits for one job.
 	case in.Event == Joined:
-		m.queue.Join(m.now, in.Job, in.Caller, in.Ask)
+		m.queue.Join(m.now, in.Job, in.Caller)
 	default:
 		// The job itself has arrived. The queue tracks whether jobs come from one node or from several, which helps it
 		// decide whether callers may send jobs without being asked.
@@ -314,7 +314,7 @@ func (m *Machine) limitQueue(in Input) {
 	for id, ok := m.queue.Trim(limit + m.surplus); ok; id, ok = m.queue.Trim(limit + m.surplus) {
 		m.rejectQueued(id, Refused)
 	}
-	// Len counts entries, whereas Waiting counts jobs. A caller that waits at n pools counts as 1/n of a job.
+	// Len counts entries, whereas Waiting counts jobs.
 	m.surplus = min(m.surplus, max(0, m.queue.Waiting()-m.current.Queue))
 }
 

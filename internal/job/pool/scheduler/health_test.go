@@ -141,7 +141,7 @@ func TestHealth_aRepairedDeviceIsUsedAgain(t *testing.T) {
 func TestHealth_badJobsSlowOnlyTheirOwner(t *testing.T) {
 	t.Parallel()
 	bob := func(event Event, job uint64) Input {
-		return Input{Event: event, Job: job, Caller: spread.Caller{Owner: "bob"}, Ask: spread.Ask{Single: true}}
+		return Input{Event: event, Job: job, Caller: spread.Caller{Owner: "bob"}}
 	}
 	fails := func(job uint64) Input { return Input{Event: Answered, Worker: 2, Job: job, Outcome: Failure} }
 	suspect := started(Rules{Workers: 2, Queue: 9}, script{
@@ -154,7 +154,7 @@ func TestHealth_badJobsSlowOnlyTheirOwner(t *testing.T) {
 	})
 	for name, rest := range map[string]script{
 		"a job":           {{0, bob(Submitted, 5), "run 2 j5"}, {0, answer(2, 5), "end j5 done, run 2 j4"}},
-		"a caller":        {{0, bob(Joined, 5), "invite j5"}, {0, bob(Joined, 6), ""}, {0, bob(Submitted, 7), "end j5 done, run 2 j7"}},
+		"a caller":        {{0, bob(Joined, 5), "invite j5"}, {0, bob(Confirmed, 5), ""}, {0, bob(Joined, 6), ""}, {0, bob(Submitted, 7), "end j5 done, run 2 j7"}},
 		"a broken worker": {{0, bob(Submitted, 5), "run 2 j5"}, {0, fails(5), "end j5 done"}, {0, bob(Submitted, 6), ""}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -82,7 +82,7 @@ func (m *Machine) handle(in Input) {
 	// A caller that was offered a worker confirms that it sends its job. Here in.Job is the entry that holds the
 	// caller's place in the queue. If the job arrived first, it takes that place, and the entry ends.
 	case Confirmed:
-		if m.queue.ConfirmFor(in.Job, in.Caller.ID) {
+		if m.queue.Confirm(in.Job, in.Caller.ID) {
 			m.end(in.Job, Done)
 		}
 	// The caller wants its job back, which works only while the job waits.

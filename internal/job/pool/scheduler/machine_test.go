@@ -65,7 +65,7 @@ func (s *simulation) inputs(maxJobs uint64) []Input {
 	in := []Input{{Event: Tick}}
 	if s.jobs < maxJobs {
 		caller := spread.Caller{ID: identity.UUID{1 + byte(s.jobs%2)}, Owner: ownerOf(s.jobs + 1)}
-		in = append(in, Input{Event: Submitted, Job: s.jobs + 1, Caller: caller}, Input{Event: Joined, Job: s.jobs + 1, Caller: caller, Ask: spread.Ask{Queues: 1}})
+		in = append(in, Input{Event: Submitted, Job: s.jobs + 1, Caller: caller}, Input{Event: Joined, Job: s.jobs + 1, Caller: caller})
 		in = append(in, s.loans(caller)...)
 	}
 	for _, job := range slices.Sorted(maps.Keys(s.open)) {

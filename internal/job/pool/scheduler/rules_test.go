@@ -299,7 +299,7 @@ func TestMachine_stopsIdleWorkersAndStartsThemOnDemand(t *testing.T) {
 		{0, exited(2), ""},
 		{time.Hour, submit(1), "start 3 s0"},
 		{0, hello(3), "run 3 j1"},
-		{0, Input{Event: Joined, Job: 2, Ask: spread.Ask{Queues: 3}}, "start 4 s1"},
+		{0, Input{Event: Joined, Job: 2}, "start 4 s1"},
 		{0, hello(4), "invite j2"},
 		{0, cancel(2), "end j2 canceled"},
 		{time.Minute, Input{}, "stop 4 idle"},
@@ -395,9 +395,10 @@ func TestMachine_aHeldWorkerIsNotBusy(t *testing.T) {
 	second := spread.Caller{ID: identity.UUID{2}}
 	script{
 		{0, configure(Rules{Workers: 1, PerJob: true}), "commit"},
-		{0, Input{Event: Joined, Job: 1, Ask: spread.Ask{Single: true}}, "invite j1"},
-		{0, Input{Event: Joined, Job: 2, Caller: second, Ask: spread.Ask{Single: true}}, ""},
+		{0, Input{Event: Joined, Job: 1}, "invite j1"},
+		{0, Input{Event: Joined, Job: 2, Caller: second}, ""},
 		{0, cancel(1), "end j1 canceled, invite j2"},
+		{0, Input{Event: Confirmed, Job: 2}, ""},
 		{0, Input{Event: Joined, Job: 3, Caller: spread.Caller{ID: identity.UUID{3}}}, ""},
 		{0, Input{Event: Submitted, Job: 4, Caller: second}, "end j2 done, start 1 j4 s0, end j3 refused"},
 		{0, Input{Event: Joined, Job: 5}, "end j5 refused"},

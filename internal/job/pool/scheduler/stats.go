@@ -10,8 +10,7 @@ import (
 // (emptied by the idle timeout). A slot is a worker's place in the pool.
 func (m *Machine) Stats() Stats {
 	g := m.current
-	// Share is Queued without rounding: a caller that waits at n pools counts as 1/n.
-	s := Stats{Capacity: g.Workers * g.Concurrency, Suspect: g.suspects, Queued: m.queue.Waiting(), Share: m.queue.Share()}
+	s := Stats{Capacity: g.Workers * g.Concurrency, Suspect: g.suspects, Queued: m.queue.Waiting()}
 	for _, w := range m.workers {
 		// A further worker is an extra one for work that running jobs wait for.
 		if w.gen.isExtra {

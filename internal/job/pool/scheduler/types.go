@@ -78,7 +78,6 @@ type Input struct {
 
 	Caller spread.Caller  // For Submitted, Joined and Borrowed.
 	Node   identity.UUID  // For Submitted: that of the caller.
-	Ask    spread.Ask     // For Joined, if the caller has one job.
 	Demand *spread.Demand // For Updated, and for Joined if the caller is a backlog.
 	Rules  *Rules         // For Configured.
 	Loan   *Loan          // For Borrowed.
@@ -177,6 +176,5 @@ type Stats struct {
 	Down      bool // No worker is ready, and in every slot the latest start has failed or survivors remain.
 	NoStorage bool // The files of jobs keep failing to be stored.
 
-	Queued int     // See [spread.Queue.Waiting].
-	Share  float64 // See [spread.Queue.Share].
+	Queued int // See [spread.Queue.Waiting].
 }

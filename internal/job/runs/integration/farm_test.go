@@ -76,14 +76,14 @@ func (f *farm) add(name string) *machine {
 	m := &machine{held, n}
 	f.managers = append(f.managers, m)
 	worker, arrived := make(chan struct{}, 1), make(chan struct{})
-	type caller = cluster.Child[spread.AskReply, cluster.None, spread.AskReply]
-	joinQueue := cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint).Serve(
-		func(ctx context.Context, c *caller, _ spread.Ask) (none cluster.None, err error) {
+	type caller = cluster.Child[spread.Turn, cluster.None, spread.Turn]
+	joinQueue := cluster.Task[cluster.None, spread.Turn, cluster.None, spread.Turn, cluster.None](spread.Endpoint).Serve(
+		func(ctx context.Context, c *caller, _ cluster.None) (none cluster.None, err error) {
 			ctx, left := context.WithCancel(ctx)
 			var wg sync.WaitGroup
 			defer wg.Wait()
 			defer left()
-			_ = c.Started(ctx, spread.AskReply{})
+			_ = c.Started(ctx, spread.Turn{})
 			wg.Go(func() {
 				for range c.All(ctx) {
 				}
@@ -94,7 +94,7 @@ func (f *farm) add(name string) *machine {
 			case <-ctx.Done():
 				return none, nil
 			}
-			_ = c.Send(ctx, spread.AskReply{Invited: true})
+			_ = c.Send(ctx, spread.Turn{Invited: true})
 			select {
 			case arrived <- struct{}{}:
 			case <-ctx.Done():

@@ -333,7 +333,7 @@ func (r *reserver) checkServes(endpoint string) error {
 }
 
 // queueTask is the endpoint at which a pool lets one caller wait.
-const queueTask = cluster.Task[spread.Ask, spread.AskReply, cluster.None, spread.AskReply, cluster.None](spread.Endpoint)
+const queueTask = cluster.Task[cluster.None, spread.Turn, cluster.None, spread.Turn, cluster.None](spread.Endpoint)
 
 // findWorker waits until the actor of r has room for a run, or the dispatcher stops announcing that runs wait for it. A
 // local pool holds the free worker for the reservation, and a Go actor the slot. Any other only says that it has one.
@@ -386,12 +386,12 @@ func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 // local pool, so the worker cannot be reserved. Instead, r lines up in the actor's own queue like any caller. An actor
 // without the queue's endpoint always has room, and is not asked again.
 func (r *reserver) waitInQueue(ctx context.Context) error {
-	type waiter = cluster.Parent[cluster.None, spread.AskReply, cluster.None]
+	type waiter = cluster.Parent[cluster.None, spread.Turn, cluster.None]
 	isInvited := false
 	// Wait in the name of the owner of the queued runs. As requires a fresh id each time.
 	ctx = r.consumer.node.Internal(door.Key{}).As(ctx, r.key.Owner, identity.New())
-	// Queues says that this caller waits at only one actor. The actor replies with Invited when a worker is free.
-	_, err := queueTask.Open(ctx, r.actor, spread.Ask{Queues: 1}, func(ctx context.Context, l *waiter, first spread.AskReply) error {
+	// The actor replies with Invited when a worker is free.
+	_, err := queueTask.Open(ctx, r.actor, cluster.None{}, func(ctx context.Context, l *waiter, first spread.Turn) error {
 		if isInvited = first.Invited; isInvited {
 			return nil
 		}

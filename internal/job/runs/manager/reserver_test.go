@@ -20,11 +20,11 @@ import (
 
 // inviteAfter returns the queue of an actor that has a free worker for each caller after that time.
 func inviteAfter(wait time.Duration) cluster.Endpoint {
-	type waiter = cluster.Child[spread.AskReply, cluster.None, spread.AskReply]
-	return queueTask.Serve(func(ctx context.Context, c *waiter, _ spread.Ask) (none cluster.None, err error) {
-		err = c.Started(ctx, spread.AskReply{Invited: wait == 0})
+	type waiter = cluster.Child[spread.Turn, cluster.None, spread.Turn]
+	return queueTask.Serve(func(ctx context.Context, c *waiter, _ cluster.None) (none cluster.None, err error) {
+		err = c.Started(ctx, spread.Turn{Invited: wait == 0})
 		if wait > 0 {
-			err = errors.Join(err, pause(ctx, wait), c.Send(ctx, spread.AskReply{Invited: true}))
+			err = errors.Join(err, pause(ctx, wait), c.Send(ctx, spread.Turn{Invited: true}))
 		}
 		for range c.All(ctx) { // The worker is held until the caller leaves.
 		}
@@ -72,7 +72,7 @@ func TestSeek_asksForARunAsSoonAsItsActorHasAWorker(t *testing.T) {
 func TestSeek_reservesNoWorkerForAMissingEndpoint(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		w.spawn(w.far, queueTask.Serve(func(context.Context, *cluster.Child[spread.AskReply, cluster.None, spread.AskReply], spread.Ask) (cluster.None, error) {
+		w.spawn(w.far, queueTask.Serve(func(context.Context, *cluster.Child[spread.Turn, cluster.None, spread.Turn], cluster.None) (cluster.None, error) {
 			w.Error("the node asks its actor for a worker")
 			return cluster.None{}, cluster.ErrBusy
 		}))
