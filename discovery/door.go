@@ -18,9 +18,10 @@ func Internal(door.Key) packageDoor { return packageDoor{} }
 type packageDoor struct{}
 
 // CheckPeers returns a [*release.Mismatch] if a registrar with cfg would meet only registrars of another protocol. It
-// takes until all have answered or ctx is done, and they do not notice it.
-func (packageDoor) CheckPeers(ctx context.Context, cfg RegistrarConfig) error {
-	return checkPeers(ctx, cfg)
+// takes until all have answered or ctx is done, and they do not notice it. With triesPlain, those count, too, that
+// do not encrypt their gossip.
+func (packageDoor) CheckPeers(ctx context.Context, cfg RegistrarConfig, triesPlain bool) error {
+	return checkPeers(ctx, cfg, triesPlain)
 }
 
 // Internal is the door for the other packages of Tandem. Programs cannot call it.

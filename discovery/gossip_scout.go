@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -20,7 +21,8 @@ import (
 
 // checkPeers asks the registrars at the seeds and saved addresses of cfg. It returns a [*release.Mismatch] if some
 // answer before ctx is done, and none of them has this protocol. A cfg that is not valid is left for the start to report.
-func checkPeers(ctx context.Context, cfg RegistrarConfig) error {
+// With triesPlain, it also hears those that do not encrypt.
+func checkPeers(ctx context.Context, cfg RegistrarConfig, triesPlain bool) error {
 	saved, _, _ := readState(cfg.State)
 	addrs := slices.Concat(cfg.Gossip.Seeds, saved.Peers)
 	slices.Sort(addrs)
@@ -32,7 +34,10 @@ func checkPeers(ctx context.Context, cfg RegistrarConfig) error {
 	resolver := &group{lookup: net.DefaultResolver.LookupHost}
 	forEachAddr(slices.Compact(addrs), func(addr string) {
 		forEachAddr(resolver.resolve(ctx, addr), func(at string) {
-			mismatch, hasAnswered := scoutAt(ctx, cfg, at)
+			mismatch, hasAnswered := scoutAt(ctx, cfg.Realm, cfg.Gossip.Keys, at)
+			if !hasAnswered && triesPlain {
+				mismatch, _ = scoutAt(ctx, cfg.Realm, nil, at)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if mismatch != nil {
@@ -50,10 +55,11 @@ func checkPeers(ctx context.Context, cfg RegistrarConfig) error {
 }
 
 // scoutAt reads the members of the registrar at addr. mismatch is nil unless that has another protocol.
-func scoutAt(ctx context.Context, cfg RegistrarConfig, addr string) (mismatch *release.Mismatch, hasAnswered bool) {
+func scoutAt(ctx context.Context, realm string, keys func() [][]byte, addr string) (mismatch *release.Mismatch, hasAnswered bool) {
 	s := &scout{done: ctx, addr: addr}
-	gossip := GossipConfig{Keys: cfg.Gossip.Keys, transport: s}
-	c, err := gossip.memberlist(gossipLabel(cmp.Or(cfg.Realm, identity.DefaultRealm)), identity.New(), cfg.Logger)
+	gossip := GossipConfig{Keys: keys, transport: s}
+	// The gossip logs what is wrong with an address, once the registrar has started.
+	c, err := gossip.memberlist(gossipLabel(cmp.Or(realm, identity.DefaultRealm)), identity.New(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, false
 	}

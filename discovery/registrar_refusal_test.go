@@ -144,7 +144,7 @@ func TestCheckPeers_findsAnotherProtocolUnnoticed(t *testing.T) {
 	t.Parallel()
 	own := newWorld(t).registrar(&GossipConfig{})
 	check := func(state Store, seeds ...string) error {
-		return checkPeers(testkit.Soon(t), RegistrarConfig{State: state, Gossip: &GossipConfig{Seeds: seeds}, Logger: slog.New(slog.DiscardHandler)})
+		return checkPeers(testkit.Soon(t), RegistrarConfig{State: state, Gossip: &GossipConfig{Seeds: seeds}}, false)
 	}
 	for meta, want := range foreignMetas {
 		far := startForeign(t, meta)
@@ -156,6 +156,12 @@ func TestCheckPeers_findsAnotherProtocolUnnoticed(t *testing.T) {
 		}
 		if err := check(saved, own.GossipAddr()); err != nil {
 			t.Errorf("beside a registrar of this protocol: %v", err)
+		}
+		keyed := RegistrarConfig{Gossip: &GossipConfig{Seeds: []string{far.addr()}, Keys: func() [][]byte { return [][]byte{make([]byte, 32)} }}}
+		for _, triesPlain := range []bool{false, true} {
+			if err := checkPeers(testkit.Soon(t), keyed, triesPlain); (err != nil) != triesPlain {
+				t.Errorf("with keys, and triesPlain = %t: %v", triesPlain, err)
+			}
 		}
 		if len(far.members()) != 1 || len(own.Status().Members) != 1 {
 			t.Errorf("they have the members %v and %v", far.members(), own.Status().Members)

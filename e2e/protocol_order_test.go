@@ -77,7 +77,8 @@ func TestLongProtocol_ofOneServerAfterTheOtherLosesNothing(t *testing.T) {
 		u.startServer(c, "server")
 		c.server.prints(1, waitsForOthers)
 		u.useRelease(old)
-		late := u.admin.eventually("exec", "-d", "--queue", "--key=late", "gate", "--", "late") // The others still serve.
+		u.admin.eventually("queue") // The others still serve.
+		late := u.admin.eventually("exec", "-d", "--queue", "--unique=late", "gate", "--", "late")
 		b.server.stop(syscall.SIGTERM)
 		u.useRelease(bin)
 		u.startServer(b, "server")

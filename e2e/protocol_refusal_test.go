@@ -81,7 +81,8 @@ func TestLongProtocol_refusesARegistrarOfTheLastRelease(t *testing.T) {
 	old := earlierRelease(t)
 	t.Parallel()
 	withEachStore(t, func(t *testing.T, flags ...string) {
-		c := newQueueCluster(t, bin, 1, flags...)
+		// Otherwise its gossip has a key that the other one lacks.
+		c := newQueueCluster(t, bin, 1, append(flags, "--allow-other-users")...)
 		c.worker(bin, "a", gatePool)
 		stray := serveFrom(t, old, append([]string{"--name", "stray", "--join", c.registrars[0].Gossip}, flags...)...)
 		c.awaitRefusal("server stray at " + regexp.QuoteMeta(stray.Gossip))
@@ -114,9 +115,10 @@ func TestLongProtocol_refusesTheTokensOfTheLastReleaseButNoLogin(t *testing.T) {
 	wantRefused(t, second.server, refusalOf("the joining server"))
 	alice := admin.withHome()
 	alice.eventually(login...)
-	alice.await(`hello`, "exec", "--queue", "say", "--", "hello")
+	wantRefused(t, alice.start("exec", "--queue", "say", "--", "hello"), `update the package tandem-actors or the command tandem`)
 
 	u.useRelease(bin)
+	alice.await(`hello`, "exec", "say", "--", "hello")
 	admin.eventually("check")
 }
 

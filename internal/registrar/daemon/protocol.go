@@ -78,9 +78,10 @@ func (r *registrar) findOtherProtocol(ctx context.Context) error {
 	if len(seeds) == 0 {
 		seeds = r.servers().Seeds
 	}
+	// Up to 0.7.0, the registrars of a cluster without keys had none for their gossip either.
 	inGossip := discovery.Internal(door.Key{}).CheckPeers(ctx, discovery.RegistrarConfig{
-		Realm: r.cfg.Realm, State: r.state, Logger: r.cfg.Logger, Gossip: &discovery.GossipConfig{Seeds: seeds, Keys: r.gossipKeys()},
-	})
+		Realm: r.cfg.Realm, State: r.state, Gossip: &discovery.GossipConfig{Seeds: seeds, Keys: r.gossipKeys()},
+	}, r.cfg.OwnUserOnly)
 	asking.Wait()
 	return cmp.Or(inGossip, inDatabase)
 }
