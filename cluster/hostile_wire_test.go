@@ -15,6 +15,7 @@ import (
 	actorcontext "github.com/tandem-actors/tandem/context"
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
@@ -129,7 +130,7 @@ func (s *stranger) batch(class transport.Class, frames ...[]byte) []byte {
 
 // batchOf returns a batch as package transport describes it, of epoch 1.
 func batchOf(sender identity.UUID, number uint64, frames ...[]byte) []byte {
-	b := append(append([]byte{2}, sender[:]...), 1)
+	b := append(append([]byte{release.Protocol}, sender[:]...), 1)
 	b = binary.AppendUvarint(append(b, 1), number)
 	for _, f := range frames {
 		b = append(binary.AppendUvarint(b, uint64(len(f))), f...)
