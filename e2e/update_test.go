@@ -169,9 +169,11 @@ func TestLongUpdate_ofAStoppedClusterLosesNothing(t *testing.T) {
 		u.found()
 		join := u.printedBy("token", "join")
 		u.startMachine(join...)
-		removed := awaitJoin(admin.withHome().start(append(join, "--name=removed")...))
+		outcast := admin.withHome()
+		removed := awaitJoin(outcast.start(append(join, "--name=removed")...))
 		admin.eventually("machines", "remove", "removed")
 		removed.prints(1, `this machine was removed`)
+		removed.wait()
 
 		alice, unused, revoked := admin.withHome(), u.printedBy("token", "login", "carol"), u.printedBy("token", "login", "bob")
 		alice.eventually(u.printedBy("token", "login", "alice")...)
@@ -206,7 +208,6 @@ func TestLongUpdate_ofAStoppedClusterLosesNothing(t *testing.T) {
 		// No node is left, so these two cannot begin under the last release, however slow the test is.
 		delayed, reminder := queue("gate", "--delay=5s", "--", "delayed"), queue("entity:cart:reminded/expire", "--delay=5s", "--json=null")
 		runs, schedules := u.listed("id", "runs", "--limit=10000"), u.listed("name", "schedule", "list")
-		tokens := u.listed("name", "token", "list")
 		u.stopServers()
 		u.check(os.RemoveAll(u.path("ticks")))
 
@@ -220,7 +221,9 @@ func TestLongUpdate_ofAStoppedClusterLosesNothing(t *testing.T) {
 		admin.eventually("queue")
 		u.wantKept(runs, u.listed("id", "runs", "--limit=10000"), finished, running, canceled, first, second, tomorrow, tomorrowsReminder)
 		u.wantKept(schedules, u.listed("name", "schedule", "list"), "paused")
-		u.wantKept(tokens, u.listed("name", "token", "list"), "admin", "alice", "carol")
+		for _, token := range []string{`alice +call,observe +valid`, `bob +call,observe +revoked`, `carol +call,observe +valid`} {
+			admin.await(token, "token", "list")
+		}
 		if again := queue("gate", "--unique=once", "--", "unique"); again != unique {
 			t.Errorf("the unique text of run %s gets run %s", unique, again)
 		}
@@ -243,7 +246,7 @@ func TestLongUpdate_ofAStoppedClusterLosesNothing(t *testing.T) {
 		admin.withHome().expect(7, `revoked`, revoked...)
 		awaitJoin(admin.withHome().start(append(join, "--name=late")...))
 		admin.await(`(?m)^gpu +up `, "machines")
-		admin.await(`(?m)^removed +REMOVED`, "machines")
+		outcast.start("join", "--name=removed").prints(1, `this machine was removed`)
 		admin.eventually("check")
 		admin.expect(0, ``, "restore", backup, "--state-dir", t.TempDir())
 	})

@@ -78,6 +78,9 @@ type goManual struct {
 	programs [][]*ast.File
 }
 
+// bareValue matches a variable or a constant in api.txt, which has neither its type nor its value.
+var bareValue = regexp.MustCompile(`(?m)^(var|const) \w+$`)
+
 // readGoManual reads the pages, the examples and the files api.txt among the files of a release.
 func readGoManual(t *testing.T, files map[string]string) *goManual {
 	t.Helper()
@@ -90,7 +93,7 @@ func readGoManual(t *testing.T, files map[string]string) *goManual {
 			pages = append(pages, files[name])
 			m.addProgramsOf(t, files[name])
 		case path.Base(name) == "api.txt":
-			apis[dir] = m.parse(t, name, "package api\n"+files[name])
+			apis[dir] = m.parse(t, name, "package api\n"+bareValue.ReplaceAllString(files[name], "$0 = 0"))
 		case !strings.HasSuffix(name, "_test.go"):
 			examples[dir] = append(examples[dir], m.parse(t, name, files[name]))
 		}
