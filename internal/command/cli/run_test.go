@@ -176,6 +176,18 @@ func TestRun_errorQuotesNoToken(t *testing.T) {
 	}
 }
 
+func TestPrintError_hintQuotesNoToken(t *testing.T) {
+	t.Parallel()
+	secret := strings.Repeat("SECRET", 5)
+	for _, asJSON := range []bool{false, true} {
+		var out strings.Builder
+		printError(&out, Errorf(Usage, "write --token join~tdm_"+secret, "no token"), asJSON)
+		if text := out.String(); !strings.Contains(text, "join~tdm_xxxxx") || strings.Contains(text, secret) {
+			t.Errorf("printed %q, want the token without its secret", text)
+		}
+	}
+}
+
 func TestRun_helpAndTopics(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                "Usage:",
