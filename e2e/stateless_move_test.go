@@ -83,11 +83,12 @@ func (l *loneTandem) awaitMoved(homes []*serverHome, database string) {
 		h.server.stop(syscall.SIGTERM)
 		succeed(l.T, os.RemoveAll(h.state))
 	}
-	h := homes[0]
+	h, home := homes[0], l.TempDir() // Its servers with a directory may have written to their home.
+	h.env = append(h.env, "HOME="+home)
 	h.server = h.start(slices.Concat([]string{"server", "--database-file", database, "--queue-for=later", `--pool=own=sh -c`}, freePorts, h.ports)...)
 	h.server.prints(1, `^  dashboard `)
 	l.Cleanup(func() { h.server.stop(syscall.SIGTERM) })
-	if entries, err := os.ReadDir(strings.TrimPrefix(h.env[0], "HOME=")); err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == ".local" }) {
+	if entries, err := os.ReadDir(home); err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == ".local" }) {
 		l.Errorf("the copy has written to its home: %v, %v", entries, err)
 	}
 	keys := h.server.prints(1, `"keys are open".*"path":"([^"]+)"`)[1]
