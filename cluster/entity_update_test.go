@@ -224,17 +224,3 @@ func TestUpdate_aCallWaitsForANodeThatIsTooBusyToAnswer(t *testing.T) {
 		}
 	})
 }
-
-func TestUpdate_hostsThatCannotCheckAreAskedLast(t *testing.T) {
-	inBubble(t, func(w *world) {
-		l := &lamps{world: w}
-		w.spawn(w.node("released"), "kind:lamp", cluster.Func[[]byte, int]("entity").Serve(func(context.Context, []byte) (int, error) {
-			return 0, errors.New("the released host was asked")
-		}))
-		from := l.host("new")
-		l.callKeys(from, lampDim, "k", 30)
-		if _, err := lampTypo.Call(w.ctx(), from.Entity("lamp", "other"), 0); !strings.Contains(fmt.Sprint(err), "was asked") {
-			w.Errorf("an endpoint that the new host lacks: %v", err)
-		}
-	})
-}

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	encoded "github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
@@ -153,8 +154,8 @@ func (s *stranger) send(to *cluster.Node, msgs ...*actorcontext.Message) {
 // opening returns a message that opens an endpoint of p in caller's name.
 func opening(p *cluster.Portal, caller identity.ActorID, endpoint string) *actorcontext.Message {
 	return &actorcontext.Message{
-		Kind: actorcontext.Open, Context: identity.New(), Target: p.ID().UUID, Caller: caller, Endpoint: endpoint, Payload: []byte{0},
-		Seq: uint64(time.Now().UnixMilli()),
+		Kind: actorcontext.Open, Context: identity.New(), Target: p.ID().UUID, Caller: caller, Endpoint: endpoint,
+		Seq: uint64(time.Now().UnixMilli()), Payload: encoded.JSON("0").Encode(),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/sim"
 	"github.com/tandem-actors/tandem/transport"
@@ -342,7 +343,7 @@ func TestPort_garbageIsDropped_H14_H17(t *testing.T) {
 		a, b := listen(t, be.Bus()), listen(t, be.Bus())
 		stranger := be.Bus()
 		for i := range 100 {
-			data := "\x02" + strings.Repeat(string(rune('a'+i%20)), 16) + strings.Repeat("\xff", i)
+			data := string([]byte{release.Protocol}) + strings.Repeat(string(rune('a'+i%20)), 16) + strings.Repeat("\xff", i)
 			for _, leaf := range []string{".ctl.", ".dat."} {
 				if err := stranger.Publish("tandem.default.n."+b.id.String()+leaf+a.id.String(), "", []byte(data)); err != nil {
 					t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/transport/internal/bustest"
@@ -236,7 +237,7 @@ func TestPort_B23_forgedSenderIsDropped(t *testing.T) {
 		a, b := listen(t, be.Bus()), listen(t, be.Bus())
 		forger := be.Bus()
 		// This forges the first batch of a's first epoch.
-		batch := append(append([]byte{2}, a.id[:]...), 1, 1, 1, 4, 'l', 'i', 'e', 's')
+		batch := append(append([]byte{release.Protocol}, a.id[:]...), 1, 1, 1, 4, 'l', 'i', 'e', 's')
 		subject := "tandem.default.n." + b.id.String() + ".ctl."
 		if err := forger.Publish(subject+identity.New().String(), "", batch); err != nil {
 			t.Fatal(err)
