@@ -51,7 +51,6 @@ func TestRun_waitsForAnActorWhoseNodeRestarts(t *testing.T) {
 
 // A large argument goes ahead of its call, so a node that is dead has run nothing.
 func TestRun_withALargeArgumentLeavesADeadNode(t *testing.T) {
-	t.Parallel()
 	inWorld(t, func(w *world) {
 		length := cluster.Func[string, int]("length")
 		serve := length.Serve(func(_ context.Context, text string) (int, error) { return len(text), nil })
