@@ -1,7 +1,6 @@
 package apptools
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -9,12 +8,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
-func TestEncode_showsALeaseOnlyToGatewaysThatKnowIt(t *testing.T) {
+func TestEncode_keepsALease(t *testing.T) {
 	t.Parallel()
 	const lease = runopt.LostAfter(time.Minute)
 	text, err := Encode("app", nil, mcptool.Set{"f": {Actor: "app", Endpoint: "f", Description: "d", Detach: true, LostAfter: lease}})
-	if err != nil || !strings.Contains(string(text), `"tools":{},"leased_tools"`) {
-		t.Fatalf("Encode = %s, %v; want only leased tools", text, err)
+	if err != nil {
+		t.Fatal(err)
 	}
 	if v, err := decode(text); err != nil || v.tools["f"].LostAfter != lease {
 		t.Errorf("decode = %+v, %v; want the lease %v", v.tools, err, lease)

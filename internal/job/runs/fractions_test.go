@@ -29,10 +29,10 @@ func TestRequestOf_hasTheWholeFloatsOfGo(t *testing.T) {
 func TestRequestOf_findsTheFormatOfARequestWithoutOne(t *testing.T) {
 	t.Parallel()
 	for arg, want := range map[string]string{
-		`{"a":{"$tuple":[1]},"$exact":1}`: tagged.FormatTags,
-		`{"a":{"$tuple":[1]}}`:            tagged.FormatPlain,
-		`"iVRBTkRFTQABAAAA"`:              tagged.FormatTags,
-		`"\u0069VRBTkRFTQABAAAA"`:         tagged.FormatPlain,
+		`{"a":{"$tuple":[1]},"$exact":1}`:                 tagged.FormatTags,
+		`{"a":{"$tuple":[1]}}`:                            tagged.FormatPlain,
+		`"iVRBTkRFTQABAAAAEVt7IiRleGFjdCI6MX0sW11d"`:      tagged.FormatTags,
+		`"\u0069VRBTkRFTQABAAAAEVt7IiRleGFjdCI6MX0sW11d"`: tagged.FormatPlain,
 	} {
 		request := queue.Marshal(StoredRequest{Spec: job.Spec{Arg: []byte(arg)}})
 		if got, err := RequestOf(t.Context(), nil, &queue.Waiting{Request: request}); err != nil || got.Spec.Format != want {

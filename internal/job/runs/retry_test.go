@@ -18,7 +18,7 @@ import (
 func failedRecord(spec *job.Spec) journal.RunRecord {
 	return journal.RunRecord{Args: argumentsOf(spec), Options: optionsOf(spec, false), Run: journal.Run{
 		ID: identity.New(), State: journal.RunFailed, Endpoint: spec.Endpoint, Label: spec.Label, Batch: spec.Batch, Priority: spec.Priority, Group: spec.Group,
-		Unique: spec.Unique, After: spec.After,
+		Unique: spec.Unique, After: spec.After, Format: spec.Format,
 	}}
 }
 
