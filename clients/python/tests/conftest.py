@@ -55,11 +55,11 @@ class Cluster:
         self.env = {**os.environ, "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
         self.env.pop("TANDEM_GATEWAY", None)  # That of shop_cluster.
         self.env["XDG_CONFIG_HOME"] = str(directory / "config")
-        self.run("keys", "new", "keys")
+        self.run("registrar", "keys", "new", "keys")
         for name in "ca.crt", "ca.key":  # The relay, and the tests with a TLS of their own, need plain HTTP.
             (directory / "keys" / name).unlink()
-        self.token = self.run("keys", "token", "keys", "alice", "--scope", "call").split()[-1]
-        service = self.run("keys", "token", "keys", "service", "--scope", "call").split()[-1]
+        self.token = self.run("registrar", "keys", "token", "keys", "alice", "--scope", "call").split()[-1]
+        service = self.run("registrar", "keys", "token", "keys", "service", "--scope", "call").split()[-1]
         (directory / "service.token").write_text(service + "\r\n")
         self.relay = Relay()  # The pools need an address of the gateway before that listens.
         self.write_pools()
