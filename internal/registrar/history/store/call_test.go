@@ -36,11 +36,10 @@ func TestStore_S25_callsAndRunsDoNotDisplaceEachOther(t *testing.T) {
 	})
 }
 
-// Release 0.4 ignores a note of this kind.
-func TestCallEntry_isNoRunForEarlierReleases(t *testing.T) {
+func TestCallEntry_isANoteThatAges(t *testing.T) {
 	t.Parallel()
 	e := failedCall("alice")
-	if e.Record != nil || e.Note.Kind != NoteSize || e.IsPinned() || e.ID() == e.Call().ID || e.owner() == ownerOf("alice") {
+	if e.Record != nil || e.Note.Kind != NoteCall || e.IsPinned() || e.ID() == e.Call().ID || e.owner() == ownerOf("alice") {
 		t.Errorf("the entry is %+v, with the note %+v", e, e.Note)
 	}
 }
