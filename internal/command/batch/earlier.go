@@ -124,7 +124,7 @@ func fateOf(run *journal.Run) fate {
 	switch {
 	case run.State == journal.RunOK:
 		return succeeded
-	case runs.IsInDoubt(run), run.LostByTime:
+	case runs.IsInDoubt(run), run.State == journal.RunLost && run.LostByTime:
 		return inDoubt
 	case !run.IsOver():
 		return goesOn

@@ -24,8 +24,8 @@ func TestJudge_runsAJobAgainOnlyIfItsRunIsOver(t *testing.T) {
 		{State: journal.RunFailed, Ended: now}:   mustRun,
 		{State: journal.RunOK, Ended: now}:       succeeded,
 
-		{State: journal.RunLost, Ended: now, Reason: "its node b is silent; it may have succeeded"}: inDoubt,
-		{State: journal.RunFailed, Ended: now, Reason: "its own text; it may have succeeded"}:       mustRun,
+		{State: journal.RunLost, Ended: now, LostByTime: true}:                                inDoubt,
+		{State: journal.RunFailed, Ended: now, Reason: "its own text; it may have succeeded"}: mustRun,
 	} {
 		batch := map[identity.UUID]journal.Run{id: run}
 		got := [...]fate{judge(id, batch).fate, judge(identity.UUID{}, batch).fate, judge(identity.New(), batch).fate}

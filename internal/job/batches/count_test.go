@@ -208,11 +208,11 @@ func TestFindFailures_takesTheLastRunsOfOneOwner(t *testing.T) {
 	h.add(batch, "", journal.RunDeadline).Repeats = repeated
 	h.add(batch, "", journal.RunOK)
 	h.add(batch, "", journal.RunQueued)
-	h.add(batch, "", journal.RunLost).Reason = "never begun: its node has died"
+	h.add(batch, "", journal.RunLost).NeverBegun = true
 	h.add(batch, "", journal.RunLost)
 	h.add(batch, "", journal.RunCanceled)
 	replaced := h.add(batch, "", journal.RunCanceled)
-	replaced.Group, replaced.Reason = "main", "replaced by run 3f2a91c4"
+	replaced.Group, replaced.Replaced = "main", true
 	stranger := h.add(batch, "", journal.RunFailed)
 	stranger.By, stranger.Repeats = "bob", h.runs[1].ID
 

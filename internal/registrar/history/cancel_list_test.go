@@ -45,7 +45,7 @@ func TestCancels_areListedOnceAndOutlastTheirRegistrars(t *testing.T) {
 		restarted := w.registrar(all[0].cfg.Self.Name, all[0].cfg.Store.Dir)
 		check(restarted)
 		stored, err := restarted.entries.Events(w.Context(), listID("").String(), 1)
-		if err != nil || len(stored) != 1 || !stored[0].Event.IsRoutineEnd() {
+		if err != nil || len(stored) != 1 || !stored[0].IsRoutine() {
 			w.Errorf("got %+v, %v; want an entry that a full store evicts before runs", stored, err)
 		}
 		if events, _ := restarted.Events(listID("").String()); len(events) > 0 {
