@@ -129,11 +129,7 @@ def test_a_schedule_keeps_its_format(cluster, client):
 @pytest.mark.parametrize("queue", ["true", "false"])
 @pytest.mark.parametrize(
     ("kind", "span"),
-    [
-        ("application/json; format=go-durations", 5 * 10**9),
-        ("application/json; format=go", 5.0),
-        ("application/json", 5),
-    ],
+    [("application/json; format=go-durations", 5 * 10**9), ("application/json; format=go", 5), ("application/json", 5)],
 )
 def test_a_run_and_its_retry_keep_the_unit_of_durations(cluster, client, queue, kind, span):
     path = "/v1/actors/answers/seconds"
