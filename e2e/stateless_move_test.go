@@ -4,6 +4,7 @@ package e2e_test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -88,8 +89,9 @@ func (l *loneTandem) awaitMoved(homes []*serverHome, database string) {
 	h.server = h.start(slices.Concat([]string{"server", "--database-file", database, "--queue-for=later", `--pool=own=sh -c`}, freePorts, h.ports)...)
 	h.server.prints(1, `^  dashboard `)
 	l.Cleanup(func() { h.server.stop(syscall.SIGTERM) })
-	if entries, err := os.ReadDir(home); err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == ".local" }) {
-		l.Errorf("the copy has written to its home: %v, %v", entries, err)
+	// To hide them from jobs, it creates the directories in which keys may appear later.
+	if files, _, _ := runCommand(l.T, nil, exec.CommandContext(soon(l.T), "find", home, "-path", "*/.local/*", "!", "-type", "d")); files != "" {
+		l.Errorf("the copy has written to its home: %s", files)
 	}
 	keys := h.server.prints(1, `"keys are open".*"path":"([^"]+)"`)[1]
 	l.expect(0, ``, "keys", "rotate", "--step=add", keys)
