@@ -27,7 +27,7 @@ func (s *Service) checkProtocol(r *http.Request, kind Kind) error {
 		return nil
 	}
 	if period := time.Now().Truncate(mismatchLogPause).Unix(); s.mismatchLogged.Swap(period) != period {
-		// Log: The machine or server at `peer` cannot join. [Update](upgrades.md) the one that is behind. At most one such
+		// Log: The machine or server at `peer` cannot join, so [update](upgrades.md) the one that is behind. At most one such
 		// refusal a minute is logged.
 		s.Log.Error("machine of another release refused", slog.String("peer", r.RemoteAddr), slog.String("reason", err.Error()))
 	}
