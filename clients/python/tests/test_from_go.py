@@ -108,13 +108,12 @@ def test_a_value_of_go_that_does_not_fit_is_refused(annotation: Any, data: Any, 
         Codec("x", annotation).read_plain(data, is_from_go=True, durations=durations_of("go-durations"))
 
 
-def test_an_integer_is_refused_unless_the_argument_has_a_duration() -> None:
+def test_an_integer_is_in_seconds_unless_the_argument_has_a_duration() -> None:
     def wait(plan: Plan, spans: Union[list[str], list[timedelta]]) -> None: ...  # noqa: UP007 # For Python 3.9.
 
-    sent, span = {"plan": {"wait": 3000, "ids": None}, "spans": [3000]}, timedelta(microseconds=3)
-    assert Signature(wait).read_arguments(sent, "go-durations")[1] == {"plan": Plan(span, []), "spans": [span]}
-    with pytest.raises(BadValue, match=r"plan\.wait is the integer 3000"):
-        Signature(wait).read_arguments(sent, "go")
+    for format, span in ("go", timedelta(seconds=3000)), ("go-durations", timedelta(microseconds=3)):
+        _, given, _ = Signature(wait).read_arguments({"plan": {"wait": 3000, "ids": None}, "spans": [3000]}, format)
+        assert given == {"plan": Plan(span, []), "spans": [span]}
 
 
 def test_only_the_integers_at_the_places_of_durations_are_nanoseconds() -> None:
@@ -124,16 +123,14 @@ def test_only_the_integers_at_the_places_of_durations_are_nanoseconds() -> None:
 
     short, long = timedelta(microseconds=3), timedelta(seconds=3000)
     sent = {
-        "pause": 3000.0,
+        "pause": 3000,
         "plans": [{"wait": 3000, "ids": None}],
-        "spans": [3000.0, 3000],
-        "by": {"a.é *~": {"3000": 3000.0}},
+        "spans": [3000, 3000],
+        "by": {"a.é *~": {"3000": 3000}},
     }
     _, given, _ = Signature(wait).read_arguments(sent, "go-durations~.plans.*.wait~.spans.1~.by.a%2E%C3%A9%20%2A%7E.!")
     assert given == {"pause": long, "plans": [Plan(short, [])], "spans": [long, short], "by": {"a.é *~": {short: long}}}
-    with pytest.raises(BadValue, match=r"spans\[1\] is the integer 3000"):
-        Signature(wait).read_arguments(sent, "go-durations~.plans.*.wait~.spans.0")
-    with pytest.raises(BadValue, match=r"wait may be seconds or a time\.Duration.*float64"):
+    with pytest.raises(BadValue, match=r"pause may be seconds or a time\.Duration.*float64"):
         Signature(wait).read_arguments(sent, "go-mixed")
 
 
@@ -143,7 +140,7 @@ def test_other_senders_have_seconds_and_no_nil() -> None:
         Codec("x", list[int]).read_plain(None)
 
 
-@pytest.mark.parametrize("number", [NANOS, -NANOS, NANOS + 1, 250_000_000, 1_000_000, 1_500_000, 345_678_123, 1000, 1])
+@pytest.mark.parametrize("number", [NANOS, -NANOS, NANOS + 1, 250_000_000, 1_000_000])
 def test_an_integer_that_may_be_a_defined_duration_is_not_read_as_seconds(number: int) -> None:
     def read(annotation: Any) -> Any:
         return Codec("x", list[annotation]).read_plain([number], is_from_go=True)[0]
@@ -175,8 +172,8 @@ def test_large_integers_cost_no_search_for_a_duration_that_the_schema_lacks(monk
     assert Codec("x", list[Optional[int]]).read_plain([NANOS], is_from_go=True) == [NANOS]
 
 
-def test_a_float_of_go_is_in_seconds() -> None:
-    seconds = [0, 0.5, 1000.0, 5e9]
+def test_usual_seconds_of_go_stay_seconds() -> None:
+    seconds = [0, 1000, 30 * 86400, 10 * 365 * 86400, 5e9]
     assert Codec("x", list[timedelta]).read_plain(seconds, is_from_go=True) == [timedelta(seconds=n) for n in seconds]
 
 

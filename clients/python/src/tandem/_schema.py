@@ -279,13 +279,13 @@ class Reviver:
         self.secrets: list[Any] = []
 
     def revive(self, data: Any, schema: Any, durations: Durations, is_open: bool = False) -> Any:
-        """An integer for a timedelta is in nanoseconds at the places of durations. Other senders than Go mean seconds.
+        """An integer for a timedelta is in nanoseconds at the places of durations, and otherwise in seconds.
 
         With is_open, something other than a field may want a key: a validator, or another member of a union.
         """
         is_rounded = type(data) is int and _is_rounded(data)
         is_of_go = self._is_from_go if data is None else type(data) is int and durations.is_here()
-        may_be_duration = self._checks_seconds and type(data) is int and data != 0
+        may_be_duration = self._checks_seconds and type(data) is int and _may_be_nanoseconds(data)
         is_suspect = is_of_go or is_rounded or may_be_duration
         if not isinstance(schema, dict) or not (type(data) in _JSON_TYPES or self._sees_all or is_suspect):
             return data
@@ -474,8 +474,16 @@ def _duration(nanoseconds: int, schema: dict[str, Any], durations: Durations) ->
     return timedelta(microseconds=nanoseconds // 1000)
 
 
+def _may_be_nanoseconds(number: int) -> bool:
+    """Reports whether an integer is whole milliseconds, or at least a second, if it counts nanoseconds.
+
+    As seconds, that would be a multiple of 11.57 days, or more than 31 years.
+    """
+    return abs(number) >= 10**9 or (number != 0 and number % 10**6 == 0)
+
+
 def _check_seconds(number: int, choices: list[dict[str, Any]]) -> None:
-    """Refuses an integer of Go for a timedelta. Go cannot tell a type that is defined as time.Duration from int64."""
+    """Refuses such an integer for a timedelta. Go cannot tell a type that is defined as time.Duration from int64."""
     if any(_takes_as_it_is(number, each) or each.get("x-form") == "float" or "x-open" in each for each in choices):
         return
     if any(choice.get("x-form") == "timedelta" for choice in choices):
