@@ -13,6 +13,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/release"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -200,7 +201,7 @@ func TestCollector_endlessGapIsGivenUp(t *testing.T) {
 		liar, asked := fabric.Attach(), 0
 		id := identity.NodeID{Name: "liar", UUID: identity.New()}
 		batch := func(after, to uint64) []byte {
-			data, err := cbor.Marshal(map[int]any{0: 1, 1: id, 2: after, 3: to})
+			data, err := cbor.Marshal(map[int]any{0: release.Protocol, 1: id, 2: after, 3: to})
 			if err != nil {
 				t.Error(err)
 			}

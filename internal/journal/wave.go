@@ -3,6 +3,7 @@ package journal
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -44,10 +45,13 @@ func (x *Explanation) AddCancel(c Cancel) {
 // An asker is the name of who began a cancel, with the reason. The requests of one command differ in their UUIDs.
 type asker struct{ name, why string }
 
-// asker returns who began the cancel of e. ok is false if e does not say.
+// asker returns who began the cancel of e. ok is false if e does not say, as when it names only who passed the
+// cancel on.
 func (e *Event) asker() (_ asker, ok bool) {
 	who, why := e.Asked()
-	return asker{who.Name, why}, !who.IsZero()
+	looksRelayed := e.Hop > 1 && (why == "" || strings.HasPrefix(why, "canceled by "))
+	isPassedOn := e.Origin.IsZero() && (e.Cause != "" || looksRelayed)
+	return asker{who.Name, why}, !who.IsZero() && !isPassedOn
 }
 
 // sameCancelAs returns the events of the cancel that key belongs to. key is one of events, which are sorted by time.

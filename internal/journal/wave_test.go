@@ -23,7 +23,7 @@ func TestExplain_tellsApartCancelsWithOneID(t *testing.T) {
 		for _, e := range []Event{
 			{Kind: CancelRequested, Actor: run, Peer: pool, Opener: true, Context: context, Canceller: who, Reason: why, Hop: 1},
 			{Kind: CancelReached, Actor: pool, Peer: run, Context: context, Canceller: who, Reason: why, Hop: 1},
-			{Kind: CancelRequested, Actor: pool, Peer: as("helper of " + name), Opener: true, Context: identity.New(), Canceller: pool, Cause: why, Origin: who, OriginReason: why, Hop: 2},
+			{Kind: CancelRequested, Actor: pool, Peer: as("helper of " + name), Opener: true, Context: identity.New(), Canceller: pool, Cause: why, Hop: 2},
 			{Kind: RunEnded, Actor: run, Peer: pool, Outcome: RunCanceled, Canceller: who, Reason: why},
 		} {
 			e.Wave, e.Time = wave, time.Unix(int64(i+1), 0)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/link/lag"
-	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
 // This file lets starts share messages. A start goes at once if few others are under way. Further ones gather in one
@@ -71,9 +70,6 @@ func (c *Client) tryShared(ctx context.Context, add *Add) (Answer, error) {
 	case <-ctx.Done():
 		c.leave(m)
 		return Answer{}, ErrUnanswered
-	}
-	if oversize.IsUnsent(m.err) {
-		return c.Try(ctx, add)
 	}
 	if m.err != nil {
 		return Answer{}, m.err

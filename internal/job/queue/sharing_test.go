@@ -180,16 +180,3 @@ func TestStarts_doNotWaitForALostRequest(t *testing.T) {
 		}
 	})
 }
-
-func TestStart_thatIsTooLargeToShareIsShortenedLikeALoneOne(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		q := &slowQueue{maxPayload: 64 << 10}
-		c := clientOf(t, q)
-		others := crowd(t.Context(), c, "")
-		_, err := c.Ask(t.Context(), &queue.Add{Record: journal.RunRecord{Args: make([]byte, q.maxPayload)}})
-		if err := errors.Join(err, others()); err != nil {
-			t.Error(err)
-		}
-	})
-}

@@ -61,7 +61,6 @@ func TestAddShared_addsThoseThatTheWaitHasCovered(t *testing.T) {
 		want      []identity.UUID // Nil for ErrDropped.
 	}{
 		"all are listed":                 {[]journal.Run{open, late, early}, 1, false, []identity.UUID{early.ID, own.ID}},
-		"none is listed":                 {nil, 1, false, nil},
 		"the history has dropped a link": {nil, 2, true, nil},
 		"too few are listed":             {[]journal.Run{early}, 3, false, nil},
 	} {

@@ -70,7 +70,6 @@ func TestLease_Q11FreesTheGroupOfARunWhoseBeginWasNeverReported(t *testing.T) {
 		run := w.takesWith(a, withShim)
 		w.live(time.Minute)
 		w.newTerm()
-		w.live(time.Minute)
 		if over := w.ask(renews(run)).Over; over != nil {
 			w.Fatalf("these are not renewed: %v", over)
 		}

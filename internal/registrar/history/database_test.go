@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -75,8 +76,20 @@ func (d *flakyDatabase) Holder(ctx context.Context, key journal.Hash) (*journal.
 	return unless(found, d.failure("holder"))
 }
 
-func (d *flakyDatabase) Write(ctx context.Context, entries []*store.Entry) error {
-	return errors.Join(d.Store.Write(ctx, entries), d.failure("write"))
+func (d *flakyDatabase) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
+	term, err := d.Store.Lead(ctx)
+	return unless[dispatch.LeaderTerm](flakyTerm{term, d}, err)
+}
+
+// A flakyTerm is the term of a dispatcher on a flakyDatabase.
+type flakyTerm struct {
+	dispatch.LeaderTerm
+	database *flakyDatabase
+}
+
+func (t flakyTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
+	found, err := t.LeaderTerm.Holders(ctx, keys)
+	return unless(found, errors.Join(err, t.database.failure("holders")))
 }
 
 func (d *flakyDatabase) BusyNodes(ctx context.Context) (map[identity.UUID]bool, error) {
@@ -121,11 +134,11 @@ func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 			_, err := s.r.Output(s.Context(), journal.Run{ID: identity.New()})
 			return err == nil
 		},
-		"runs: cancel": func(s scene) bool { return s.r.StandIn("abcdef12", "") == nil },
-		"events: all":  func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == nil },
-		"batches: id":  func(s scene) bool { _, doubt := s.r.Batches("abcdef12", ""); return doubt == nil },
-		"holder: key":  func(s scene) bool { _, err := s.k.FindKey(s.Context(), journal.Hash{1}); return err == nil },
-		"write: claim": func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
+		"runs: cancel":   func(s scene) bool { return s.r.StandIn("abcdef12", "") == nil },
+		"events: all":    func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == nil },
+		"batches: id":    func(s scene) bool { _, doubt := s.r.Batches("abcdef12", ""); return doubt == nil },
+		"holder: key":    func(s scene) bool { _, err := s.k.FindKey(s.Context(), journal.Hash{1}); return err == nil },
+		"holders: claim": func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
 	} {
 		for _, fails := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {

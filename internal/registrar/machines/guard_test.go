@@ -129,7 +129,7 @@ func (g *gate) wantLookups(want int64) {
 
 func TestGuard_M1_refusesOnlyMachinesAndSaysWhy(t *testing.T) {
 	atGate(t, func(g *gate) {
-		open := strings.Fields("find list diff directory lease holder dashboard token")
+		open := strings.Fields("find list diff directory lease holder dashboard token no-queue")
 		for _, topic := range append(Topics(), queueTopic) {
 			g.want("handled", topic, trustedInbox, []byte("abcdef12"))
 			if slices.Contains(open, strings.TrimSuffix(topic, hedge.ToAll)) {
