@@ -37,8 +37,9 @@ func refused(err error) answer { return answer{err: err, looksRefused: true} }
 
 // isRefusal reports whether the actor has done nothing. The error of a handler proves nothing, even if it looks so.
 func (a *answer) isRefusal() bool {
+	hasWish := a.NoRetry || a.RetryIn > 0 // Only a handler has one, and HasFailed is not set if it was disturbed.
 	isStopped := a.Stop != nil || a.IsLate
-	isOfHandler := a.HasFailed || isStopped
+	isOfHandler := a.HasFailed || hasWish || isStopped
 	return a.looksRefused && !isOfHandler
 }
 

@@ -129,6 +129,7 @@ func TestOutcome_R19_followsFromTheFacts(t *testing.T) {
 
 		"cancel without facts": {facts{answer: crossed(byOmar, own, attempt.Facts{}), stop: byOmar, isCanceled: true, isReplaced: true}, "canceled omar, replaced, final"},
 		"drain without facts":  {facts{answer: crossed(byNode, own, attempt.Facts{}), stop: byNode, isNodeStop: true}, "canceled node, drained"},
+		"only a wish":          {facts{answer: answer{Facts: later, err: busy, looksRefused: true}}, "error, again in 1m0s"},
 		"cancel and drain":     {facts{answer: sent(byNode, attempt.Facts{}), stop: byNode, isNodeStop: true, isCanceled: true}, "canceled node, final"},
 
 		"cancel at the actor, then the timeout": {facts{answer: crossed(timeout, own, attempt.Facts{Stop: byOmar, IsLate: true}), stop: timeout}, "canceled omar"},
