@@ -70,6 +70,9 @@ func (d registrarDoor) Troubles() (degraded, unsaved error) {
 // Refused returns why the registrar refuses each process of another protocol, by a description like "node a".
 func (d registrarDoor) Refused() map[string]error { return d.registrar.refused() }
 
+// RefusesServer reports whether the registrar has lately heard one of another protocol.
+func (d registrarDoor) RefusesServer() bool { return d.registrar.refusals.hasServer(time.Now()) }
+
 // RefusedNodes returns the instances of another protocol that the registrar hears, or has heard a few minutes ago.
 func (d registrarDoor) RefusedNodes() map[identity.UUID]bool {
 	return d.registrar.refusals.awaited(time.Now())

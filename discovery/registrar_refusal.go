@@ -31,6 +31,7 @@ type refusals struct {
 	mu     sync.Mutex
 	byName map[string]refusal          // by Mismatch.Other, so that all starts of a process are one
 	nodes  map[identity.UUID]time.Time // when each instance was last heard
+	server time.Time                   // when a registrar was last heard
 	swept  time.Time
 }
 
@@ -47,6 +48,9 @@ func (t *refusals) add(now time.Time, why *release.Mismatch, node identity.UUID)
 		t.byName, t.nodes = make(map[string]refusal), make(map[identity.UUID]time.Time)
 	}
 	t.sweep(now)
+	if node == (identity.UUID{}) {
+		t.server = now
+	}
 	if _, isKnown := t.nodes[node]; isKnown || node != (identity.UUID{}) && len(t.nodes) < maxRefused {
 		t.nodes[node] = now
 	}
@@ -90,6 +94,13 @@ func (t *refusals) awaited(now time.Time) map[identity.UUID]bool {
 		all[node] = true
 	}
 	return all
+}
+
+// hasServer reports whether a registrar has lately been refused.
+func (t *refusals) hasServer(now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return now.Sub(t.server) < namedFor
 }
 
 func describeNode(name string) string { return "node " + name }

@@ -171,3 +171,17 @@ func TestCheckPeers_findsAnotherProtocolUnnoticed(t *testing.T) {
 		t.Errorf("without an answer: %v", err)
 	}
 }
+
+func TestRefusals_tellAServerFromANode(t *testing.T) {
+	t.Parallel()
+	var all refusals
+	now := time.Now()
+	all.add(now, &release.Mismatch{Other: "node a"}, identity.New())
+	if all.hasServer(now) {
+		t.Error("a node counts as a server")
+	}
+	all.add(now, &release.Mismatch{Other: "server b"}, identity.UUID{})
+	if !all.hasServer(now) || all.hasServer(now.Add(namedFor)) {
+		t.Error("a server must count until it has long been silent")
+	}
+}

@@ -70,7 +70,8 @@ func TestLongProtocol_ofOneServerAfterTheOtherLosesNothing(t *testing.T) {
 		batch := u.queueJobs(jobs)
 		u.awaitBegun(1)
 
-		a, b, c := u.servers[0], u.servers[1], u.servers[2]
+		a, b := u.servers[0], u.servers[1]
+		c := u.servers[2]
 		c.server.stop(syscall.SIGTERM)
 		before := u.storeOf(c)
 		u.useRelease(bin)

@@ -105,7 +105,8 @@ func TestLongProtocol_refusesTheTokensOfTheLastReleaseButNoLogin(t *testing.T) {
 	h := admin.newServerHome()
 	u.startServer(h, "server", "--pool=say=echo")
 	admin.eventually(strings.Fields(h.server.prints(1, `^  td (login \S+ --token \S+)$`)[1])...)
-	join, server, login := u.printedBy("token", "join"), u.printedBy("token", "server"), u.printedBy("token", "login", "alice")
+	join, server := u.printedBy("token", "join"), u.printedBy("token", "server")
+	login := u.printedBy("token", "login", "alice")
 
 	u.useRelease(old)
 	wantRefused(t, admin.withHome().start(join...), refusalOf("the joining machine"))

@@ -175,7 +175,8 @@ func TestLongUpdate_ofAStoppedClusterLosesNothing(t *testing.T) {
 		removed.prints(1, `this machine was removed`)
 		removed.wait()
 
-		alice, unused, revoked := admin.withHome(), u.printedBy("token", "login", "carol"), u.printedBy("token", "login", "bob")
+		alice := admin.withHome()
+		unused, revoked := u.printedBy("token", "login", "carol"), u.printedBy("token", "login", "bob")
 		alice.eventually(u.printedBy("token", "login", "alice")...)
 		admin.eventually("token", "revoke", "bob")
 		queue := func(args ...string) string {

@@ -104,6 +104,16 @@ func TestUpgrade_refusesAStepThatCouldEndSingletons(t *testing.T) {
 	}
 }
 
+func TestUpgrade_toAnotherProtocolKeepsTheVolumes(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{0, 3} {
+		stderr := refusalOf(t, runningRegistrars("", replicas, inVolumes), "", "registrar.replicas=3")
+		if !strings.Contains(stderr, "registrar.persistence.enabled") || strings.Contains(stderr, "tandem backup") {
+			t.Errorf("with %d pods: %s", replicas, stderr)
+		}
+	}
+}
+
 func TestUpgrade_ofALoneRegistrarHasAHandover(t *testing.T) {
 	t.Parallel()
 	for value, want := range map[string]bool{

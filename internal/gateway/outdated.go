@@ -28,7 +28,8 @@ func isOutdated(r *http.Request) bool {
 // refuseOutdated returns h, but tells such a client to update. The advice is in the detail, because not all show a hint.
 func refuseOutdated(h http.Handler) http.Handler {
 	const detail = "this client is of a release before %s, and the gateway is of %s: " +
-		"update the package tandem-actors or the command tandem, or rebuild the Go program"
+		"update the package tandem-actors or the command tandem, or rebuild the Go program; " +
+		"a client of your own must not send the parameters ordered, background and extras"
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/v1/") && isOutdated(r) {
 			api.NotBegun(web.Problemf(http.StatusBadRequest, "old-client", detail, oldestClient, release.Version)).Write(w)

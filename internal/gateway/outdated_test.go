@@ -5,7 +5,8 @@ import "testing"
 func TestOutdated_clientIsToldToUpdate(t *testing.T) {
 	t.Parallel()
 	w := newRegistered(t, Config{Insecure: true})
-	const double, ours, advice = "POST /v1/actors/math/double", "X-Tandem-Part: gateway", "update the package"
+	const double = "POST /v1/actors/math/double"
+	const ours, advice = "X-Tandem-Part: gateway", "update the package"
 	for _, header := range []string{ours, "User-Agent: tandem-python"} {
 		w.expect(400, advice, double, "1", header)
 		w.expect(400, advice, "GET /v1/runs", "", header)

@@ -88,7 +88,8 @@ func readGoManual(t *testing.T, files map[string]string) *goManual {
 	examples, apis := make(map[string][]*ast.File), make(map[string]*ast.File)
 	var pages []string
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		switch dir := path.Dir(name); {
+		dir := path.Dir(name)
+		switch {
 		case path.Ext(name) == ".md":
 			pages = append(pages, files[name])
 			m.addProgramsOf(t, files[name])

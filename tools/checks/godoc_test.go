@@ -2,7 +2,7 @@ package checks
 
 import (
 	"fmt"
-	"go/doc"
+	"go/ast"
 	"go/importer"
 	"go/token"
 	"go/types"
@@ -39,9 +39,14 @@ func TestAPI_methodsAndFieldsCanBeRead(t *testing.T) {
 // describesMembers reports whether the comment of alias, in the package dir, names all its exported fields and methods.
 func describesMembers(t *testing.T, dir string, alias *types.TypeName) bool {
 	t.Helper()
-	all := parsePackage(t, dir).Types
-	i := slices.IndexFunc(all, func(d *doc.Type) bool { return d.Name == alias.Name() })
-	words := strings.FieldsFunc(all[i].Doc, func(r rune) bool { return !unicode.IsLetter(r) })
+	var words []string
+	for _, f := range parseWithComments(t, dir) {
+		for _, decl := range f.Decls {
+			if d, ok := decl.(*ast.GenDecl); ok && d.Tok == token.TYPE && d.Specs[0].(*ast.TypeSpec).Name.Name == alias.Name() {
+				words = strings.FieldsFunc(d.Doc.Text(), func(r rune) bool { return !unicode.IsLetter(r) })
+			}
+		}
+	}
 	return !slices.ContainsFunc(membersOf(types.Unalias(alias.Type())), func(member types.Object) bool {
 		return member.Exported() && !slices.Contains(words, member.Name())
 	})

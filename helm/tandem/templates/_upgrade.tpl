@@ -26,6 +26,12 @@ may mean anything. */}}
 {{- $hasNodes = or $hasNodes (and (deepEqual $own $labels) (include "tandem.hasPods" .)) }}
 {{- end }}
 {{- end }}
+{{- /* The steps below delete the StatefulSet, after which claims.yaml cannot notice this. */}}
+{{- range $set.spec.volumeClaimTemplates }}
+{{- if and (eq .metadata.name "state") (not ($root.Values.registrar.persistence).enabled) }}
+{{- fail "the running registrars have their queue in volumes, and this upgrade would drop those. Nothing has changed. Keep registrar.persistence.enabled=true." }}
+{{- end }}
+{{- end }}
 {{- $store := include "tandem.runningStore" $set }}
 {{- /* Kubernetes stops the only registrar before it starts the next, so the two never meet. */}}
 {{- $isHandedOver := and (eq $store "handover") (include "tandem.handover" $root) }}

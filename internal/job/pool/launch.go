@@ -152,7 +152,8 @@ func CheckHello(f *worker.Frame) error {
 		return errors.New("it declares no endpoints")
 	case isOutdatedHelper(f):
 		return errors.New("its helper is of a release before 0.8.0, and would drop options such as retries=0: " +
-			"update the package tandem-actors, or replace worker.py or worker.cjs by the output of tandem worker helper")
+			"update the package tandem-actors, or replace worker.py or worker.cjs by the output of tandem worker helper; " +
+			`a worker of your own adds "repeats" to its features`)
 	}
 	for i, d := range f.Endpoints {
 		if err := identity.CheckName(d.Name); err != nil {

@@ -160,7 +160,7 @@ type Waiting struct {
 	IsDelayed    bool          `cbor:"14,keyasint,omitempty"` // It waits for its NotBefore.
 	Pause        time.Duration `cbor:"19,keyasint,omitempty"` // How long that takes at most. Zero if the client has named a time.
 	IsAfterBatch bool          `cbor:"15,keyasint,omitempty"` // Its After is a batch.
-	AfterEnd     *Outcome      `cbor:"16,keyasint,omitempty"` // How its After has ended. It waits while this is nil or queued.
+	AfterEnd     *Outcome      `cbor:"16,keyasint,omitempty"` // How its After has ended. It waits while this is nil.
 	Due          time.Time     `cbor:"17,keyasint,omitzero"`  // Its age counts from here. If zero, it counts from the time in its id.
 	Avoid        string        `cbor:"18,keyasint,omitempty"` // The name of a node that does not get it yet.
 	Deploy       Deploy        `cbor:"60,keyasint,omitzero"`

@@ -1,9 +1,9 @@
 package daemon
 
 import (
-	"context"
 	"bytes"
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
@@ -116,6 +116,11 @@ func (r *registrar) group() history.Group {
 		r.hasMet.Store(true)
 	}
 	if r.hasMet.Load() || r.cfg.Server != nil {
+		return g
+	}
+	// Registrars of another protocol have called back, and may be a majority that still serves the queue.
+	if r.hasDefaultDir && r.discovery.Internal(door.Key{}).RefusesServer() {
+		g.Size = max(g.Size, 2)
 		return g
 	}
 	return r.alone(g, time.Since(r.started))

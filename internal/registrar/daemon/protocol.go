@@ -29,6 +29,8 @@ const (
 	lookTimeout = 2 * time.Second
 	// lookPause is the time between two looks.
 	lookPause = 500 * time.Millisecond
+	// quietFor is how long no look must have found one that was there. It may only have stalled, or be restarting.
+	quietFor = 5 * time.Second
 )
 
 // awaitOwnProtocol waits while the cluster is served by registrars of another protocol. It must come before the history
@@ -42,8 +44,11 @@ func (r *registrar) awaitOwnProtocol(ctx context.Context) error {
 		return nil
 	}
 	defer r.serveWaiting()()
-	for logged := ""; why != nil; why = r.findOtherProtocol(ctx) {
-		if why.Error() != logged {
+	for logged, seen := "", time.Now(); why != nil || time.Since(seen) < quietFor; why = r.findOtherProtocol(ctx) {
+		if why != nil {
+			seen = time.Now()
+		}
+		if why != nil && why.Error() != logged {
 			logged = why.Error()
 			LogWaiting(r.cfg.Logger, why)
 		}

@@ -46,7 +46,8 @@ func (t tableState) checkProtocol(ctx context.Context, db executor) error {
 	}
 	users := `SELECT coalesce(name, '') FROM tandem_term WHERE ` + leaderIsAlive
 	if t.migration >= copiesMigration { // They renew their rows every second, also while none of them leads.
-		users += ` UNION SELECT name FROM tandem_copies WHERE server = ` + thisServer + ` AND ` + ageOfCopy + ` < 5e6`
+		// After a restart or a failover of the database, they need longer to return. One that stops deletes its row.
+		users += ` UNION SELECT name FROM tandem_copies WHERE ` + ageOfCopy + ` < CASE WHEN server = ` + thisServer + ` THEN 5e6 ELSE 120e6 END`
 	}
 	var name string
 	switch err := db.Query(ctx, users+` ORDER BY 1 LIMIT 1`).Scan(&name); {

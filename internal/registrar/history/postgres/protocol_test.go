@@ -23,6 +23,10 @@ func TestMigrate_P13_waitsForTheRegistrarsOfALowerProtocol(t *testing.T) {
 		`ALTER TABLE tandem_copies RENAME TO aside;
 		CREATE VIEW tandem_copies AS SELECT 'far'::text AS name, ` + thisServer + ` AS server, now() AS renewed`: `DROP VIEW tandem_copies;
 		ALTER TABLE aside RENAME TO tandem_copies`,
+		// The database has restarted, and the copy has not renewed its row yet.
+		`ALTER TABLE tandem_copies RENAME TO aside;
+		CREATE VIEW tandem_copies AS SELECT 'far'::text AS name, 'before'::text AS server, now() - interval '1 minute' AS renewed`: `DROP VIEW tandem_copies;
+		ALTER TABLE aside RENAME TO tandem_copies`,
 	} {
 		pgtest.Exec(t, url, `UPDATE tandem_meta SET version = 1, migration = 7, build = '';`+begin)
 		before := pgtest.Exec(t, url, state)
