@@ -89,7 +89,7 @@ func (p *Portal) UnmarshalCBOR(data []byte) error {
 	if p.setRoute(w.wireRoute) {
 		return nil
 	}
-	if w.Name == "" && w.UUID == "" && w.Node == (wireNode{}) { // The sender's release cannot encode portals.
+	if w.Name == "" && w.UUID == "" && w.Node == (wireNode{}) { // It names no actor.
 		return errNowhere
 	}
 	*p = Portal{id: identity.ActorID{Name: w.Name, Node: identity.NodeID{Name: w.Node.Name}}}

@@ -102,9 +102,6 @@ func (s *State) Detach() error {
 	return errors.Join(s.SaveFront(""), os.RemoveAll(filepath.Join(s.dir, selfFile)))
 }
 
-// RestoreMarks returns the names of the files that [MarkRestored] and [MarkFork] write.
-func RestoreMarks() []string { return []string{restoredFile, forkFile} }
-
 // MarkRestored records that stateDir was restored from the backup with that id, which may be empty.
 func MarkRestored(stateDir, id string) error { return writeFile(stateDir, restoredFile, []byte(id)) }
 

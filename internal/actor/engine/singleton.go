@@ -166,7 +166,7 @@ func (n *Node) LacksVoters(ctx context.Context) bool {
 	return !n.Leases.HasMetVoter() && n.reachesRegistrar(ctx)
 }
 
-// reachesRegistrar reports whether a registrar of any release answers. Only a registrar can say that a name has no
+// reachesRegistrar reports whether a registrar answers. Only a registrar can say that a name has no
 // actor, and no cache has a new name.
 func (n *Node) reachesRegistrar(ctx context.Context) bool {
 	ctx, stop := context.WithTimeout(ctx, voterTimeout)

@@ -125,8 +125,8 @@ func (c *Checker) Changed(ctx context.Context, p *Plan, before Inputs) (path str
 	return "", now
 }
 
-// Newer returns a path that p sends and that has changed after its job had ended, or "". It is for the jobs of earlier
-// releases, which have no Inputs. What a batch may have fetched is compared with the end of the whole batch instead.
+// Newer returns a path that p sends and that has changed after its job had ended, or "". It is for jobs whose stored
+// progress has no Inputs. What a batch may have fetched is compared with the end of the whole batch instead.
 func (c *Checker) Newer(ctx context.Context, p *Plan, jobEnd, batchEnd time.Time) string {
 	for _, u := range p.uploads {
 		end := batchEnd

@@ -160,8 +160,8 @@ type Cancellation struct {
 	// A manager that passes a cancel on names its canceller and its wave.
 	By   identity.ActorID `cbor:",omitzero"`
 	Wave identity.UUID    `cbor:",omitzero"`
-	// Span is the latest span of the cancel. It travels as the trace of the call, because managers of the previous
-	// release refuse unknown fields.
+	// Span is the latest span of the cancel. It travels as the trace of the call, so that the spans of the receiver
+	// follow it.
 	Span  telemetry.Carrier `cbor:"-" json:"-"`
 	Proof queue.Proof       `cbor:",omitzero"`
 }

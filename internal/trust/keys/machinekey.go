@@ -6,7 +6,7 @@ import (
 )
 
 // A MachineKey is the key that one machine has in its file node, in place of the one that all nodes share. Its nodes log
-// in as all others do, so programs of every release can use it.
+// in as all others do.
 type MachineKey struct{ key, login []byte }
 
 // NewMachineKey generates a key.

@@ -54,7 +54,7 @@ def _options_of(caller: Caller) -> dict[str, Any]:
         raise TypeError(f"a schedule does not take the option {min(unfit)}")
     if defaults.get("at_most_once") and caller.endpoint.target[0] != caller.endpoint.app.name:
         options = _repeats.override({"at_most_once": True}, options)  # An entity declares nothing to the queue.
-    return {"deploy_wait": defaults.get("deploy_wait"), **options}  # Old workers may not declare it.
+    return {"deploy_wait": defaults.get("deploy_wait"), **options}  # Running code may not declare it.
 
 
 async def remove_schedule(caller: Caller, name: str) -> bool:

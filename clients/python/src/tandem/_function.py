@@ -397,7 +397,7 @@ class _Remote(Generic[P, R]):
     async def _start(self, is_blocking: bool, queue: bool, args: Any, kwargs: Any) -> FunctionRun[R]:
         message = self._endpoint.signature.write_arguments(args, kwargs)
         options = self._options
-        if queue and (wait := self._endpoint.defaults.get("deploy_wait")):  # Old workers may not declare it.
+        if queue and (wait := self._endpoint.defaults.get("deploy_wait")):  # Running code may not declare it.
             options = options._replace(background={"deploy_wait": wait, **options.background})
         caller = self._endpoint.caller(options, is_blocking).for_arguments(args, kwargs)
         return self.attach(await caller.start(message, queue))._started()

@@ -108,8 +108,8 @@ func Move(ctx context.Context, a *Address, from Source) (b store.Backup, missing
 			return err
 		}
 		// moved is the set of imported files whose registrars had a vote in the Raft group; b.File is zero for any
-		// other. A majority of the voters is needed, unless no file had a vote or a queued run, as in releases without
-		// a queue.
+		// other. A majority of the voters is needed, unless no file had a vote or a queued run, as in a history
+		// without a queue.
 		const sql = `
 			UPDATE tandem_meta SET moved = array_remove(array_remove(moved, $1) || $1::uuid, NULL),
 				voters = greatest(voters, $2), since = least(since, $3), has_queue = has_queue OR $4

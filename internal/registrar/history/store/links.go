@@ -11,7 +11,7 @@ import (
 
 // A link says that a job of a tree has asked for a run that existed already. The links of a tree are a hash set in
 // notes: a first page, and buckets for those that do not fit into it. So a new link rewrites only one small note. These
-// notes have the kind NoteSize, which every release lets age, and reads only by id.
+// notes have the kind NoteSize, so they age, and are read only by id.
 
 // The sizes of the set. With the most links that a tree may have, the average bucket is less than a third full.
 const (
