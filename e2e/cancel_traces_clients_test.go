@@ -222,9 +222,7 @@ func (c *tracedCancel) cancelRunInGo(named func(string) *cluster.Portal) {
 
 func cancelInPython(c *tracedCancel) {
 	c.runScript("python3", "-B", "-c", `
-import (
-	sys, tandem
-)
+import sys, tandem
 url, token, kind, id, reason = sys.argv[1:]
 with tandem.Client(url, token) as client:
     if kind == "replaced runs":

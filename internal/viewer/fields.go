@@ -21,7 +21,7 @@ var shown = map[reflect.Type]struct{ status, reasons string }{
 	reflect.TypeFor[journal.Run](): {
 		status: `ID Call Actor Endpoint By Node State Exit Canceller Drained LostByTime Kept Attached Progress Waits
 			Since Begun Ended SettlesAt NotBefore Expires Attempt Retries Attempts
-			Label Group Unique Priority Batch Repeats Parent After Schedule Tick Format`,
+			Label Group Unique Priority Batch Repeats Parent After Schedule Tick Format ResultIsBytes`,
 		reasons: "Reason",
 	},
 	reflect.TypeFor[listing.ActiveJob](): {

@@ -64,7 +64,7 @@ func TestExplain_hasAHintForEachFailure(t *testing.T) {
 	t.Parallel()
 	for err, want := range map[error]string{
 		enroll.ErrFalseServer: "the token was not sent",
-		enroll.ErrNoEnrolling: "release 0.4 or later",
+		enroll.ErrNoEnrolling: "takes tokens",
 		enroll.ErrSkew:        "set the clock",
 		web.Problemf(http.StatusUnauthorized, enroll.CodeExpired, "it has expired"): "token join",
 	} {

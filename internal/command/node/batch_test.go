@@ -58,7 +58,7 @@ func inBothWays(t *testing.T, test func(u *batchUser)) {
 		args := []string{"run", "--config", config, "--join", r.NATSURL, "--http", gateway, "--ring=", "--drain-grace=1s", "--link-timeout=1m", "--log-level=error"}
 		cli.Run(ctx, root(), args, io.Discard, t.Output())
 	})
-	for name, way := range map[string]string{"joined": "--join=" + r.NATSURL, "gateway": "--gateway=http://" + gateway} {
+	for name, way := range map[string]string{"joined": "--nats=" + r.NATSURL, "gateway": "--gateway=http://" + gateway} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			u := &batchUser{T: t, way: way + " --as=" + name, registrar: "--registrar=" + r.HTTPURL + " --as=" + name, nats: r.NATSURL, dir: t.TempDir()}

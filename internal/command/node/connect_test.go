@@ -21,8 +21,8 @@ func TestConnection_followsOneRule(t *testing.T) {
 		{nats, http, "", nats},
 		{nats, http, "--token-file f", http},
 		{nats, "", "--gateway http://flag:1", "http://flag:1"},
-		{"", http, "--join nats://flag:1", "nats://flag:1"},
-		{"", "", "--join " + nats + " --gateway " + http, http},
+		{"", http, "--nats nats://flag:1", "nats://flag:1"},
+		{"", "", "--nats " + nats + " --gateway " + http, http},
 		{nats, "", "--token-file f", "--token-file: only gateways"},
 	} {
 		t.Setenv(clusterVar, tt.cluster)

@@ -41,7 +41,8 @@ func TestCheck_showsWarningsAndFailsOnlyIfStrict(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprint(w, `{"name":"r","version":"`+release.Version+`","voters_error":"set --voters","warnings":["set --voters"]}`)
+		fmt.Fprint(w, `{"name":"r","version":"`+release.Version+`","voters_error":"set --voters","warnings":["set --voters"],`+
+			`"findings":[{"text":"set --voters","warning":true}]}`)
 	}))
 	t.Cleanup(server.Close)
 	for flags, want := range map[string]string{

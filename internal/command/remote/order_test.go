@@ -34,8 +34,8 @@ func TestExec_saysWhyAGatewayHasNotQueuedTheRun(t *testing.T) {
 		refusal    Refusal
 		isCanceled bool
 	}{
-		{422, problem(422, "invalid", `, "errors": [{"message": "unknown query parameter"}]`), "earlier release", cli.Failed, Denied, false},
-		{422, problem(422, "invalid", `, "errors": [{"message": "unexpected property"}]`), "earlier release", cli.Failed, Denied, false},
+		{422, problem(422, "invalid", `, "errors": [{"message": "unknown query parameter"}]`), "does not know a part", cli.Failed, Denied, false},
+		{422, problem(422, "invalid", `, "errors": [{"message": "unexpected property"}]`), "does not know a part", cli.Failed, Denied, false},
 		{503, problem(503, "no-dispatcher", notBegun), "detail", cli.Unreachable, Busy, false},
 		{429, problem(429, "busy", notBegun), "detail", cli.Failed, Busy, false},
 		{502, problem(502, "link-lost", ""), "detail", cli.Unreachable, NotRefused, false},

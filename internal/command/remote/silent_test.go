@@ -54,7 +54,7 @@ func TestWait_namesOnceEachSilentNodeThatHoldsItUp(t *testing.T) {
 			_, _ = Wait(ctx, h, id.String(), func(line string) { notes += line })
 			stop()
 			for name, uuid := range uuids {
-				if got, want := strings.Count(notes, "declare-dead --node "+uuid.String()), strings.Count(nodes, name); got != want {
+				if got, want := strings.Count(notes, "evict --dead "+uuid.String()), strings.Count(nodes, name); got != want {
 					t.Errorf("node %s is named %d times, want %d:\n%s", name, got, want, notes)
 				}
 			}

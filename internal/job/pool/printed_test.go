@@ -22,9 +22,7 @@ import (
 
 // In these workers, say prints its argument in five ways. meet does so when two jobs have arrived.
 const printingPython = `
-import (
-	asyncio, io, logging, os, queue, subprocess, sys, threading, worker
-)
+import asyncio, io, logging, os, queue, subprocess, sys, threading, worker
 
 logging.basicConfig(format="%(message)s")
 both = threading.Barrier(2)

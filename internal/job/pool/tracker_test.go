@@ -52,10 +52,7 @@ func serveBackground() {
 }
 
 const backgroundPython = `
-import (
-	"encoding/json"
-	time, worker
-)
+import time, worker
 
 @worker.defaults(retries=3, requeue_on_drain=True, prefetch=False, retry_on="lost", retry_delay="5s", timeout="10m")
 @worker.schedule("0 3 * * *", "Europe/Berlin", unique="u", expires="1m")

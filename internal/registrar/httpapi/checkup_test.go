@@ -131,18 +131,15 @@ func TestStatus_hasAFindingForEachText(t *testing.T) {
 	s.cfg.RegistryTroubles = func() (degraded, unsaved error) { return nil, fmt.Errorf("save: %w", syscall.EIO) }
 	s.cfg.Certificate = func() (*x509.Certificate, error) { return nil, errors.New("y") }
 	got := s.status(view{Status: discovery.Status{Known: 3}})
-	texts := append([]string{"it sees only 1 of 3 registrars", got.StateError, got.History.Error, got.CertificateError}, got.Warnings...)
-	if len(texts) != 6 || !reflect.DeepEqual(finding.Texts(got.Findings), texts) {
-		t.Fatalf("got  %+v\nwant the texts %q", got.Findings, texts)
+	want := []finding.Finding{
+		{Code: finding.FewRegistrars, Text: "it sees only 1 of 3 registrars"},
+		{Code: finding.File, Text: got.StateError, Cause: syscall.EIO.Error()},
+		{Code: finding.NoMajority, Text: "the history has no majority"},
+		{Text: "x"},
+		{Text: got.CertificateError},
+		{Code: finding.Clock, Text: "the clock of registrar b is wrong", IsWarning: true, Subject: "registrar b"},
 	}
-	for i, code := range []finding.Code{finding.FewRegistrars, finding.File, finding.NoMajority, ""} {
-		if f := got.Findings[i]; f.Code != code || f.IsWarning {
-			t.Errorf("got %+v, want a fault with the code %q", f, code)
-		}
-	}
-	for _, f := range got.Findings[4:] {
-		if !f.IsWarning || (f.Code == finding.Clock) == (f.Text == "x") {
-			t.Errorf("got %+v, want a warning, and a code only for the clock", f)
-		}
+	if !reflect.DeepEqual(got.Findings, want) {
+		t.Errorf("got  %+v\nwant %+v", got.Findings, want)
 	}
 }

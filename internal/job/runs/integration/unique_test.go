@@ -107,6 +107,9 @@ func TestShare_needsNoQueueForABatch(t *testing.T) {
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		starter := runs.Starter{Node: f.withoutQueue()}
 		defer starter.Node.Close()
+		stop, err := journal.DenyQueue(f.cluster.memory.Attach(), identity.DefaultRealm)
+		f.cluster.check(err)
+		defer stop()
 		run := journal.Run{ID: identity.New(), By: "alice", State: journal.RunRunning}
 		if err := starter.Share(f.Context(), &run, &job.Spec{Parent: identity.New()}); !errors.Is(err, queue.ErrNoQueue) {
 			f.Fatalf("a job gets %v, want to learn that there is no queue", err)

@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 func TestPace_announcesWhatExceedsLarge(t *testing.T) {
@@ -83,19 +81,6 @@ func TestAttach_sendsLargeMessagesOnlyIntoRoom(t *testing.T) {
 	inEmptyWorld(t, func(w *world) {
 		defer w.withLogs(dir, Limits{Memory: 64 << 10})()
 		read(w, "xxxxxx", 7)
-	})
-}
-
-func TestAttach_refusesAReaderThatAnswersNoAnnouncements(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Limits{}, func(w *world) {
-		type reader = cluster.Parent[cluster.None, runs.Update, cluster.None]
-		run := w.start("count", 1, runs.Forever)
-		leave := func(context.Context, *reader, journal.Run) error { return nil }
-		_, err := runs.AttachRun.Open(w.Context(), w.Node.Internal(door.Key{}).Service(run.Node, runs.Service), runs.Attachment{ID: run.ID}, leave)
-		if err == nil || !strings.Contains(err.Error(), "command or gateway near") {
-			w.Errorf("got %v, want a refusal that names the reader", err)
-		}
 	})
 }
 

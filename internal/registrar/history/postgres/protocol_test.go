@@ -11,7 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
 
-func TestMigrate_P13_waitsForTheRegistrarsOfALowerProtocol(t *testing.T) {
+func TestMigrate_P13WaitsForTheRegistrarsOfALowerProtocol(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	s := openShared(t, url)
@@ -50,7 +50,7 @@ func TestMigrate_P13_waitsForTheRegistrarsOfALowerProtocol(t *testing.T) {
 	}
 }
 
-func TestMigrate_P13_refusesTheTablesOfAHigherProtocol(t *testing.T) {
+func TestMigrate_P13RefusesTheTablesOfAHigherProtocol(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	s := openShared(t, url)
