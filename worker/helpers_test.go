@@ -111,11 +111,12 @@ func startProgram(t *testing.T, python bool, concurrency int, name string, args 
 		features = slices.Insert(features, slices.Index(features, FeaturePing), FeatureParts)
 		features = append(features, FeatureFloats)
 	}
-	if python && concurrency == 1 {
-		features = append(features, FeatureSignal)
-	}
 	if !python {
 		features = append(features, FeatureNumbers)
+	}
+	features = append(features, FeatureRepeats)
+	if python && concurrency == 1 {
+		features = append(features, FeatureSignal)
 	}
 	if concurrency > 1 {
 		features = append(features, FeatureSettle)
