@@ -17,7 +17,7 @@ func Internal(door.Key) packageDoor { return packageDoor{} }
 // A packageDoor has what internal packages need without a client or a registrar.
 type packageDoor struct{}
 
-// CheckPeers returns a [*release.Mismatch] if a registrar with cfg would meet only registrars of another protocol. It
+// CheckPeers returns a [*release.MismatchError] if a registrar with cfg would meet only registrars of another protocol. It
 // takes until all have answered or ctx is done, and they do not notice it. With triesPlain, those count, too, that
 // do not encrypt their gossip.
 func (packageDoor) CheckPeers(ctx context.Context, cfg RegistrarConfig, triesPlain bool) error {

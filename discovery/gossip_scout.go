@@ -19,7 +19,7 @@ import (
 // This file finds out the protocol of other registrars without joining them. They would count a member for their
 // majority, although one of another protocol can never vote with them.
 
-// checkPeers asks the registrars at the seeds and saved addresses of cfg. It returns a [*release.Mismatch] if some
+// checkPeers asks the registrars at the seeds and saved addresses of cfg. It returns a [*release.MismatchError] if some
 // answer before ctx is done, and none of them has this protocol. A cfg that is not valid is left for the start to report.
 // With triesPlain, it also hears those that do not encrypt.
 func checkPeers(ctx context.Context, cfg RegistrarConfig, triesPlain bool) error {
@@ -29,7 +29,7 @@ func checkPeers(ctx context.Context, cfg RegistrarConfig, triesPlain bool) error
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var mu sync.Mutex // Guards these two.
-	var mismatches []*release.Mismatch
+	var mismatches []*release.MismatchError
 	hasOwn := false
 	resolver := &group{lookup: net.DefaultResolver.LookupHost}
 	forEachAddr(slices.Compact(addrs), func(addr string) {
@@ -51,11 +51,11 @@ func checkPeers(ctx context.Context, cfg RegistrarConfig, triesPlain bool) error
 	if hasOwn || len(mismatches) == 0 {
 		return nil
 	}
-	return slices.MinFunc(mismatches, func(a, b *release.Mismatch) int { return cmp.Compare(a.Other, b.Other) })
+	return slices.MinFunc(mismatches, func(a, b *release.MismatchError) int { return cmp.Compare(a.Other, b.Other) })
 }
 
 // scoutAt reads the members of the registrar at addr. mismatch is nil unless that has another protocol.
-func scoutAt(ctx context.Context, realm string, keys func() [][]byte, addr string) (mismatch *release.Mismatch, hasAnswered bool) {
+func scoutAt(ctx context.Context, realm string, keys func() [][]byte, addr string) (mismatch *release.MismatchError, hasAnswered bool) {
 	s := &scout{done: ctx, addr: addr}
 	gossip := GossipConfig{Keys: keys, transport: s}
 	// The gossip logs what is wrong with an address, once the registrar has started.
@@ -78,7 +78,7 @@ func scoutAt(ctx context.Context, realm string, keys func() [][]byte, addr strin
 type scout struct {
 	done       context.Context // ends its connection; a field because memberlist passes no context
 	self, addr string
-	mismatch   *release.Mismatch
+	mismatch   *release.MismatchError
 }
 
 var errScout = errors.New("this process only looks")
@@ -90,7 +90,7 @@ func (s *scout) NotifyAlive(n *memberlist.Node) error {
 		return errScout
 	}
 	meta := decodeMeta(string(n.Meta))
-	mismatch, ok := errors.AsType[*release.Mismatch](meta.build.Check(describeRegistrar(meta.name, n.Address()), "this server"))
+	mismatch, ok := errors.AsType[*release.MismatchError](meta.build.Check(describeRegistrar(meta.name, n.Address()), "this server"))
 	if ok && (s.mismatch == nil || n.Address() == s.addr) {
 		s.mismatch = mismatch
 	}
@@ -119,6 +119,7 @@ func (*scout) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 // These implement the rest of [memberlist.NodeAwareTransport]. A scout sends no packets, and accepts nothing.
 
 func (*scout) WriteTo([]byte, string) (time.Time, error) { return time.Time{}, errScout }
+
 func (*scout) WriteToAddress([]byte, memberlist.Address) (time.Time, error) {
 	return time.Time{}, errScout
 }

@@ -29,19 +29,19 @@ const (
 // is ready.
 type refusals struct {
 	mu     sync.Mutex
-	byName map[string]refusal          // by Mismatch.Other, so that all starts of a process are one
+	byName map[string]refusal          // by MismatchError.Other, so that all starts of a process are one
 	nodes  map[identity.UUID]time.Time // when each instance was last heard
 	server time.Time                   // when a registrar was last heard
 	swept  time.Time
 }
 
 type refusal struct {
-	why   *release.Mismatch
+	why   *release.MismatchError
 	heard time.Time
 }
 
 // add records a refusal, and reports whether it is news. node is zero unless the process is a node.
-func (t *refusals) add(now time.Time, why *release.Mismatch, node identity.UUID) (isNew bool) {
+func (t *refusals) add(now time.Time, why *release.MismatchError, node identity.UUID) (isNew bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byName == nil {
@@ -126,7 +126,7 @@ func (r *Registrar) refuse(subject, reply string, err error) {
 
 // recordRefusal remembers a process of another protocol, and logs it unless it is known. node is zero for a registrar.
 func (r *Registrar) recordRefusal(b release.Build, process string, node identity.UUID) {
-	why := &release.Mismatch{Theirs: b, Other: process, Self: "server " + r.cfg.Name}
+	why := &release.MismatchError{Theirs: b, Other: process, Self: "server " + r.cfg.Name}
 	if r.refusals.add(time.Now(), why, node) {
 		// Log: The process that `reason` names takes no part in the cluster. [Update](upgrades.md) the one that is behind.
 		r.cfg.Logger.Error("process of another release refused", slog.String("reason", why.Error()))

@@ -27,7 +27,7 @@ func TestRegistrar_refusesANodeOfAnotherProtocol(t *testing.T) {
 			wait(2 * namedFor)
 			refuser := r.Internal(door.Key{})
 			why := refuser.Refused()["node far"]
-			mismatch, ok := errors.AsType[*release.Mismatch](why)
+			mismatch, ok := errors.AsType[*release.MismatchError](why)
 			if !ok || mismatch.Theirs != (release.Build{Protocol: protocol, Version: release.Version}) || len(r.Nodes()) > 0 {
 				w.Fatalf("the refusal is %v, and the registry has %v", why, r.Nodes())
 			}
@@ -133,7 +133,7 @@ func TestGossip_refusesARegistrarOfAnotherProtocol(t *testing.T) {
 		r := newWorld(t).registrar(&GossipConfig{})
 		process := describeRegistrar("far", startForeign(t, meta, r.GossipAddr()).addr())
 		testkit.Eventually(t, "the refusal", func() bool { return r.refused()[process] != nil })
-		mismatch, _ := errors.AsType[*release.Mismatch](r.refused()[process])
+		mismatch, _ := errors.AsType[*release.MismatchError](r.refused()[process])
 		if s := r.Status(); mismatch.Theirs != want || len(s.Members) != 1 || s.Known != 1 {
 			t.Errorf("got %v, and the status %+v", mismatch, s)
 		}
@@ -150,7 +150,7 @@ func TestCheckPeers_findsAnotherProtocolUnnoticed(t *testing.T) {
 		far := startForeign(t, meta)
 		saved := &fake.Store{Data: marshal(savedState{Version: stateVersion, Peers: []string{far.addr()}})}
 		for _, err := range []error{check(nil, far.addr()), check(saved)} {
-			if mismatch, ok := errors.AsType[*release.Mismatch](err); !ok || mismatch.Theirs != want || !strings.Contains(mismatch.Other, "far") {
+			if mismatch, ok := errors.AsType[*release.MismatchError](err); !ok || mismatch.Theirs != want || !strings.Contains(mismatch.Other, "far") {
 				t.Errorf("got %v, want a mismatch with %v", err, want)
 			}
 		}
@@ -176,11 +176,11 @@ func TestRefusals_tellAServerFromANode(t *testing.T) {
 	t.Parallel()
 	var all refusals
 	now := time.Now()
-	all.add(now, &release.Mismatch{Other: "node a"}, identity.New())
+	all.add(now, &release.MismatchError{Other: "node a"}, identity.New())
 	if all.hasServer(now) {
 		t.Error("a node counts as a server")
 	}
-	all.add(now, &release.Mismatch{Other: "server b"}, identity.UUID{})
+	all.add(now, &release.MismatchError{Other: "server b"}, identity.UUID{})
 	if !all.hasServer(now) || all.hasServer(now.Add(namedFor)) {
 		t.Error("a server must count until it has long been silent")
 	}

@@ -255,9 +255,9 @@ func (m *goManual) imports() (paths []string) {
 }
 
 // An importerFunc is a [types.Importer].
-type importerFunc func(path string) (*types.Package, error)
+type importerFunc func(pkg string) (*types.Package, error)
 
-func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
+func (f importerFunc) Import(pkg string) (*types.Package, error) { return f(pkg) }
 
 // faults returns what no longer builds with the packages of today, and is not named in backquotes in changes.
 func (m *goManual) faults(today types.Importer, changes string) (faults []string) {

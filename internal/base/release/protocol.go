@@ -52,26 +52,26 @@ func (b Build) String() string {
 	return fmt.Sprintf("Tandem %s (protocol %d)", b.Version, b.Protocol)
 }
 
-// Check returns a [*Mismatch] unless a process with b can work with this one. other and self name the two for people,
+// Check returns a [*MismatchError] unless a process with b can work with this one. other and self name the two for people,
 // like "node a" and "this server".
 func (b Build) Check(other, self string) error {
 	if b.Protocol == Protocol {
 		return nil
 	}
-	return &Mismatch{b, other, self}
+	return &MismatchError{b, other, self}
 }
 
-// A Mismatch says that another process has another protocol than this one.
-type Mismatch struct {
+// A MismatchError says that another process has another protocol than this one.
+type MismatchError struct {
 	Theirs      Build
 	Other, Self string
 }
 
 // IsAhead reports whether the other process has the higher number.
-func (m *Mismatch) IsAhead() bool { return m.Theirs.Protocol > Protocol }
+func (m *MismatchError) IsAhead() bool { return m.Theirs.Protocol > Protocol }
 
 // Error names both releases, and the process to update.
-func (m *Mismatch) Error() string {
+func (m *MismatchError) Error() string {
 	behind := m.Other
 	if m.IsAhead() {
 		behind = m.Self

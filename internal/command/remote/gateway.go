@@ -195,7 +195,7 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 	}
 	request, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(nil)
-	work, stop := context.WithCancelCause(ctx)
+	working, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	spec := e.spec
 	if isAgain := e.isRepeated() || e.moves > 0; isAgain && e.attemptsShareTimeout() && e.Timeout > 0 {
@@ -207,10 +207,10 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 		e.deadline = time.Now().Add(e.Timeout)
 	}
 	ids, canceled := make(chan string, 1), make(chan struct{})
-	unwatch := context.AfterFunc(work, func() {
+	unwatch := context.AfterFunc(working, func() {
 		defer close(canceled)
 		// The gateway has its own timer, and reports its end as a deadline.
-		if cause := context.Cause(work); spec.Timeout == 0 || !errors.Is(cause, context.DeadlineExceeded) {
+		if cause := context.Cause(working); spec.Timeout == 0 || !errors.Is(cause, context.DeadlineExceeded) {
 			c.cancel(request, e, ids, cause, abort)
 		}
 	})
@@ -229,7 +229,7 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 		defer s.Close()
 		ids <- s.ID
 		_ = e.ID.UnmarshalText([]byte(s.ID)) // Without an id, errors only lack a hint.
-		err = c.read(work, e, s, stop)
+		err = c.read(working, e, s, stop)
 		if webcore.IsCannotServe(err) && !e.hasBegun {
 			e.moves++
 		}
@@ -245,7 +245,7 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 	// The gateway reports this command's own cancel like any other.
 	isAborted := err != nil && request.Err() != nil
 	isCanceled := e.printFailed || hasCode(err, job.CodeCanceled) || isAborted
-	if cause := context.Cause(work); cause != nil && isCanceled {
+	if cause := context.Cause(working); cause != nil && isCanceled {
 		return cause
 	}
 	return err

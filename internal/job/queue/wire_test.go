@@ -100,7 +100,7 @@ func TestMessage_withSeveralRequestsIsRefused(t *testing.T) {
 func TestMessage_ofAnotherProtocolIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, protocol := range []int{0, release.Protocol + 1} {
-		if _, _, err := queue.DecodeRequest(queue.Marshal(map[int]any{0: protocol, 11: true})); !errors.As(err, new(*release.Mismatch)) {
+		if _, _, err := queue.DecodeRequest(queue.Marshal(map[int]any{0: protocol, 11: true})); !errors.As(err, new(*release.MismatchError)) {
 			t.Errorf("protocol %d: got %v", protocol, err)
 		}
 	}

@@ -91,7 +91,7 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	// WithLateMessages accepts an answer that arrives after ctx was canceled, so that a run that has started is still
 	// returned.
 	manager := s.Node.Internal(door.Key{}).Service(node, Service).WithLateMessages()
-	err = s.askManager(ctx, manager, request, func(calling context.Context, request StartRequest) (err error) {
+	err = s.askManager(ctx, request, func(calling context.Context, request StartRequest) (err error) {
 		// With an idempotency key, the manager must claim the key first, which StartOnce does.
 		if spec.Key == (journal.Hash{}) {
 			started.Run, err = StartRun.Call(calling, manager, request)
@@ -111,8 +111,8 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	return started, asRefusal(manager, err)
 }
 
-// askManager lets call send request to manager.
-func (s Starter) askManager(ctx context.Context, manager *cluster.Portal, request StartRequest, call func(context.Context, StartRequest) error) error {
+// askManager lets call send request to a manager.
+func (s Starter) askManager(ctx context.Context, request StartRequest, call func(context.Context, StartRequest) error) error {
 	me, _ := cluster.Self(ctx)
 	ctx = work.WithFormat(ctx, request.Spec.Format)
 	// Each call needs an id of its own, because me.UUID is that of the run.

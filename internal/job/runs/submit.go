@@ -158,7 +158,7 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 			return false
 		}
 		// WithLateMessages delivers the answer even if ctx is canceled just after the run was added.
-		err = s.askManager(ctx, manager, request, func(calling context.Context, request StartRequest) (err error) {
+		err = s.askManager(ctx, request, func(calling context.Context, request StartRequest) (err error) {
 			run, err = QueueRun.Call(calling, manager.WithLateMessages(), request)
 			return err
 		})

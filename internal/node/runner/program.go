@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 )
 

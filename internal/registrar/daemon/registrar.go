@@ -111,44 +111,44 @@ const maxQueued = 4096
 // registrar holds the parts, in the order in which they start. Parts that have not started are
 // nil.
 type registrar struct {
-	cfg         Config
-	keys        *credentials    // nil without keys
-	state       discovery.Store // nil without a state directory
-	stateLock   io.Closer
-	tenure      *statedir.Tenure // stateLock, unless the directory is a default one
-	record      *lease.Record    // of the last voter that has stopped in that directory; nil if unknown
-	stopLocator func()
-	listener    net.Listener
-	broker      *broker.Broker
-	bus         *standbyBus // carries only registry traffic
-	ring        *discovery.Ring
-	ringID      identity.UUID
-	discovery   *discovery.Registrar
-	started     time.Time       // of discovery; unlike the time in its status, this one is monotonic
-	voter       *lease.Server   // nil if the registrar is stateless
-	shared      *sharedVoter    // nil unless it is
-	staying     *staying.Server // nil without Config.Server
-	copies      *copyKeeper     // nil without Config.IsStateless
-	mesh        mesh
-	stopMesh    func() // stops mesh.run
-	fitness     *fitnessMonitor
-	node        *sharedNode
-	http        *httpapi.Server
-	data        *guardedBus // For events and requests, so that the registry never waits for them.
-	journal     *journal.Collector
-	history     *history.History
-	storeMeter  *httpapi.StoreMeter
-	outcomes    *outcomes.Meter
-	machines    *machines.Tracker // nil without Config.Server
-	clocks      *clocks.Monitor
-	nodeCount   atomic.Int64 // size of the registry, as of the last round of fitness
-	hasMet      atomic.Bool  // whether another registrar has been alive since the start
-	stopService func()       // stops the NATS API on data
+	cfg          Config
+	keys         *credentials    // nil without keys
+	state        discovery.Store // nil without a state directory
+	stateLock    io.Closer
+	tenure       *statedir.Tenure // stateLock, unless the directory is a default one
+	record       *lease.Record    // of the last voter that has stopped in that directory; nil if unknown
+	stopLocator  func()
+	listener     net.Listener
+	broker       *broker.Broker
+	bus          *standbyBus // carries only registry traffic
+	ring         *discovery.Ring
+	ringID       identity.UUID
+	discovery    *discovery.Registrar
+	started      time.Time       // of discovery; unlike the time in its status, this one is monotonic
+	voter        *lease.Server   // nil if the registrar is stateless
+	shared       *sharedVoter    // nil unless it is
+	staying      *staying.Server // nil without Config.Server
+	copies       *copyKeeper     // nil without Config.IsStateless
+	mesh         mesh
+	stopMesh     func() // stops mesh.run
+	fitness      *fitnessMonitor
+	node         *sharedNode
+	http         *httpapi.Server
+	data         *guardedBus // For events and requests, so that the registry never waits for them.
+	journal      *journal.Collector
+	history      *history.History
+	storeMeter   *httpapi.StoreMeter
+	outcomes     *outcomes.Meter
+	machines     *machines.Tracker // nil without Config.Server
+	clocks       *clocks.Monitor
+	nodeCount    atomic.Int64 // size of the registry, as of the last round of fitness
+	hasMet       atomic.Bool  // whether another registrar has been alive since the start
+	stopService  func()       // stops the NATS API on data
 	stopStalling func()       // ends the stallHistoryQuestions of the start
-	stopBatches func()       // stops the answers about batches
-	served      chan error   // receives the result of the HTTP server, once for each port
-	failed      chan error   // receives why the registrar cannot go on, at most once
-	wg          sync.WaitGroup
+	stopBatches  func()       // stops the answers about batches
+	served       chan error   // receives the result of the HTTP server, once for each port
+	failed       chan error   // receives why the registrar cannot go on, at most once
+	wg           sync.WaitGroup
 
 	hasDefaultDir    bool
 	beganIdle        atomic.Bool      // whether a default directory had no waiting runs at the start

@@ -58,7 +58,7 @@ func TestMigrate_P13RefusesTheTablesOfAHigherProtocol(t *testing.T) {
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET build = '`+release.Build{Protocol: release.Protocol, Version: "9.0.0"}.Word()+`'`)
 	check(t, s.Migrate(t.Context()))
 	pgtest.Exec(t, url, `UPDATE tandem_meta SET build = '99/9.0.0'`)
-	if err := s.Migrate(t.Context()); !errors.As(err, new(*release.Mismatch)) || errors.Is(err, ErrOtherProtocol) {
+	if err := s.Migrate(t.Context()); !errors.As(err, new(*release.MismatchError)) || errors.Is(err, ErrOtherProtocol) {
 		t.Errorf("got %v, want a refusal for good", err)
 	}
 }
