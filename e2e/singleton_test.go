@@ -33,7 +33,7 @@ func TestLongSingleton_rollingRestartFailsNoCall(t *testing.T) {
 	if err := keys.Create(dir); err != nil {
 		t.Fatal(err)
 	}
-	token, err := keys.AddToken(dir, "operator", keys.Observe)
+	token, err := keys.AddToken(dir, "operator", keys.Observe, keys.Admin) // Only admins see why a holder has ended.
 	if err != nil {
 		t.Fatal(err)
 	}

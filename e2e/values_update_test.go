@@ -80,6 +80,10 @@ func (j updateJudge) wasRight(t trip) bool {
 
 // wasStoredRightly also holds for a step that has misread a result, or that the release has lacked.
 func (j updateJudge) wasStoredRightly(t trip) bool {
+	// For readers in other languages, 0.7.0 has stored these bytes encoded twice, and nothing in the result says so.
+	if t.row.name == "bytes that pydantic encodes" && t.way == "step" {
+		return j.wasRight(t)
+	}
 	if _, hasSteps := j.before[t]; t.way == "step" && (!hasSteps || t.sender == "python-function") {
 		t.way, t.reader = "queue", ""
 	}
