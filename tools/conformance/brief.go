@@ -16,7 +16,7 @@ var telling = []*regexp.Regexp{
 	// Go's runtime, with the tests that a timeout found running, the race detector, and the compiler.
 	regexp.MustCompile(`^(panic: |fatal error: |SIG[A-Z]+: |WARNING: DATA RACE|did not end$|Test\S+ \(\w+\)$|\S+\.go:\d+:\d+: )`),
 	// The test runners that our tests start: pytest, node --test and testscript.
-	regexp.MustCompile(`^(_+ test\S+ _+$|E  |>  |(FAILED|ERROR) \S+\.py|✖ |\w*Error( \[\w+\])?: |FAIL: )`),
+	regexp.MustCompile(`^(_+ test.+ _+$|E  |>  |(FAILED|ERROR) \S+\.py|✖ |\w*Error( \[\w+\])?: |FAIL: )`),
 	// The messages of a test, without what it quotes from the logs of servers.
 	regexp.MustCompile(`^\S+\.go:\d+: `),
 }

@@ -9,6 +9,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import traceback
 from pathlib import Path
 
 import pytest
@@ -160,12 +161,21 @@ def environment(monkeypatch, tmp_path, tmp_path_factory):
             monkeypatch.delenv(name)
 
 
+def places_of_threads():
+    """Returns a line for each thread, innermost call first, which is short enough for the summary of CI."""
+    lines = []
+    for frame in sys._current_frames().values():
+        calls = [f"{Path(f.f_code.co_filename).stem}:{line}" for f, line in traceback.walk_stack(frame)]
+        lines.append(" ".join(calls[:28]))
+    return "\n".join(sorted(lines, key=lambda line: "test_" not in line))
+
+
 @pytest.fixture(autouse=True)
 def deadline(monkeypatch):
     """Ends a test that hangs. The client waits just as long, because a busy machine must not change a result."""
     for name in "_gateway.HEADERS_TIMEOUT", "_job.END_TIMEOUT", "_job.LATE", "_client.MAX_LAG":
         monkeypatch.setattr("tandem." + name, 120)
-    signal.signal(signal.SIGALRM, lambda *_: pytest.fail("the test hangs"))
+    signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"the test hangs\n{places_of_threads()}"))
     signal.alarm(int(os.environ.get("TANDEM_TEST_TIMEOUT", 120)))
     yield
     signal.alarm(0)
