@@ -258,7 +258,7 @@ func TestStored_Q6_theCancelOfABatchEndsAllOfIt(t *testing.T) {
 			all = append(all, f.submitWith(i, func(s *job.Spec) { s.Batch = batch }))
 		}
 		other := f.submit(jobSpec(-2))
-		time.Sleep(500 * time.Millisecond)
+		time.Sleep(750 * time.Millisecond) // The first run works, and has been reported. Before that, it takes a place in the round.
 		cancel := queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, By: f.Node.ID()}}
 		late := &runs.Addition{ID: identity.New(), By: "alice", Actor: "farm", Spec: job.Spec{Endpoint: "job", Batch: batch}}
 		if a, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
