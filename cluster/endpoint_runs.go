@@ -142,11 +142,15 @@ type slotStream = Child[None, goworker.Order, goworker.Report]
 func serveRuns(n *Node) {
 	const (
 		describe = Func[identity.UUID, goworker.Description](goworker.DescribeEndpoint)
+		names    = Func[identity.UUID, []string](goworker.NamesEndpoint)
 		slot     = Task[goworker.Ask, None, goworker.Order, goworker.Report, None](goworker.SlotEndpoint)
 	)
 	n.engine.ServeRuns(n.cfg.Realm, n.cfg.Owner, plain([]Endpoint{
 		describe.Serve(func(_ context.Context, actor identity.UUID) (goworker.Description, error) {
 			return n.engine.Actor(actor).Describe(), nil
+		}),
+		names.Serve(func(_ context.Context, actor identity.UUID) ([]string, error) {
+			return n.engine.EndpointsOf(actor)
 		}),
 		slot.Serve(func(ctx context.Context, c *slotStream, ask goworker.Ask) (None, error) {
 			return None{}, serveSlot(ctx, n.engine, c, ask)

@@ -37,7 +37,7 @@ func TestLongHostile_H14_unknownNodes(t *testing.T) {
 				id := strangerID()
 				var frames [][]byte
 				if i < sim.Often(8000) { // It is answered, again and again.
-					frames = append(frames, actorcontext.AppendMessage(nil, opening(p, id, "nothing")))
+					frames = append(frames, appendMessage(nil, opening(p, id, "nothing")))
 				}
 				s.say(a, transport.Control, batchOf(id.UUID, 1, frames...))
 			}
@@ -153,7 +153,7 @@ func (p *polite) Receive(from identity.UUID, _ transport.Class, frame []byte) {
 	if err != nil || msg.Kind != actorcontext.Ping {
 		return
 	}
-	pong := actorcontext.AppendMessage(nil, &actorcontext.Message{Kind: actorcontext.Pong})
+	pong := appendMessage(nil, &actorcontext.Message{Kind: actorcontext.Pong})
 	_ = p.port.Load().Send(context.Background(), from, transport.Control, pong) // Control does not wait.
 }
 

@@ -147,7 +147,7 @@ func (s *stranger) send(to *cluster.Node, msgs ...*actorcontext.Message) {
 		if msg.Kind.Data() {
 			class = transport.Data
 		}
-		s.say(to, class, s.batch(class, actorcontext.AppendMessage(nil, msg)))
+		s.say(to, class, s.batch(class, appendMessage(nil, msg)))
 	}
 }
 
@@ -373,7 +373,7 @@ func TestLongHostile_B29_H21_unknownContexts(t *testing.T) {
 				}
 				frames := make([][]byte, perBatch)
 				for i := range frames {
-					frames[i] = actorcontext.AppendMessage(nil, &actorcontext.Message{Kind: kinds[i%len(kinds)], Context: identity.New(), Seq: 1})
+					frames[i] = appendMessage(nil, &actorcontext.Message{Kind: kinds[i%len(kinds)], Context: identity.New(), Seq: 1})
 				}
 				s.say(a, class, batchOf(identity.New(), 1, frames...)) // Each from another node: none waits for another.
 			}
@@ -407,4 +407,9 @@ func heap() int {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc)
+}
+
+// appendMessage appends the whole frame of msg to b.
+func appendMessage(b []byte, msg *actorcontext.Message) []byte {
+	return append(actorcontext.AppendHead(b, msg), msg.Payload...)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/actor/driver"
 	"github.com/tandem-actors/tandem/internal/actor/entity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 )
@@ -142,20 +141,8 @@ func (p *Portal) check() error {
 var portals value.Finder[Portal]
 
 // bind attaches the portals in *v to the node that received them, so that they can be used.
-func bind(v any, from driver.Peer) {
+func bind(v any, owner any) {
 	portals.Each(v, func(p *Portal) {
-		p.node, _ = from.Owner().(*Node)
+		p.node, _ = owner.(*Node)
 	})
 }
-
-// A callee is a Portal that implements [driver.Peer] for its actor.
-type callee Portal
-
-// Owner implements [driver.Peer].
-func (c *callee) Owner() any { return c.node }
-
-// sameProgram is a peer that is a process of this program.
-type sameProgram struct{}
-
-// Owner implements [driver.Peer].
-func (sameProgram) Owner() any { return nil }

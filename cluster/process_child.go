@@ -44,7 +44,7 @@ func RunChild(cfg Config) {
 // childMain is the main function of the process of an actor. It returns its exit status.
 func childMain(cfg Config) int {
 	task, answer, err := process.Task()
-	b, bad := decode[assignment](task, "assignment", "process", sameProgram{})
+	b, bad := decode[assignment](task, "assignment", "process", nil)
 	if err != nil || bad != nil {
 		return statusMisuse // It was not started by a nursery.
 	}

@@ -194,7 +194,7 @@ func (n *Node) startProcess(ctx context.Context, name string, kind Kind, place P
 	if p.Reexec, answer, err = g.StartReexec(ctx, c, task); err != nil {
 		return p, err
 	}
-	first, err := decode[readiness](answer, "readiness", kind.Name, sameProgram{})
+	first, err := decode[readiness](answer, "readiness", kind.Name, nil)
 	if err == nil && first.Wrong == nil {
 		p.host = first.Host
 		return p, nil

@@ -23,7 +23,7 @@ import (
 //   - body returns by itself, or because ctx is done. The result is that of body, and another node gets the name.
 //   - ctx is done while Singleton waits. The error is its cause.
 //   - The node closes. The error is [ErrClosed].
-//   - Registrars answer, but none has ever voted. The error matches [ErrUnreachable] and says what to update or set.
+//   - Registrars answer, but none has ever voted. The error matches [ErrUnreachable] and says what to set.
 //
 // Under service.Main or server.Main, call Singleton in a task of service.Go. The stop of the service cancels that task, but
 // not the singleton: the drain hands it over, and Singleton returns afterwards.

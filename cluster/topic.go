@@ -58,7 +58,7 @@ func (t Topic[T]) Subscribe(ctx context.Context, n *Node, key string) iter.Seq2[
 				if lagged != nil {
 					return yield(zero, lagged)
 				}
-				return yield(decode[T](payload, "message", string(t), topicPeer{n}))
+				return yield(decode[T](payload, "message", string(t), n))
 			})
 		}
 		if end != nil {
@@ -107,9 +107,3 @@ func topicError(ctx context.Context, n *Node, action, name string, err error) er
 	}
 	return fmt.Errorf("%s topic %.200q: %w", action, name, err)
 }
-
-// A topicPeer stands for the other nodes of a topic.
-type topicPeer struct{ node *Node }
-
-// Owner implements [driver.Peer].
-func (p topicPeer) Owner() any { return p.node }

@@ -13,8 +13,8 @@ import (
 // Flags in the first byte of a frame. The other bits hold the kind.
 const (
 	fromChild  = 0x80 // The child sent it.
-	isAhead    = 0x40 // Message.Ahead is set. Version 2 of the wire does not know this.
-	hasBaggage = 0x20 // Message.Baggage or Turns is not empty. Version 2 does not know this either.
+	isAhead    = 0x40 // Message.Ahead is set.
+	hasBaggage = 0x20 // Message.Baggage or Turns is not empty.
 )
 
 // prefix is the length of the kind byte and the context id, with which every frame starts.
@@ -56,12 +56,6 @@ var (
 	// mayAhead lists the kinds whose payload may be sent ahead in parts.
 	mayAhead = [numKinds]bool{Open: true, Call: true, Started: true, Yield: true, Return: true}
 )
-
-// AppendMessage appends the frame of msg to b. It does not allocate if b has
-// room.
-func AppendMessage(b []byte, msg *Message) []byte {
-	return append(AppendHead(b, msg), msg.Payload...)
-}
 
 // AppendHead appends the frame of msg without its payload, which the caller appends. The layout is:
 //
@@ -125,7 +119,7 @@ func appendText[T string | []byte](b []byte, s T) []byte {
 var errShort = errors.New("parse frame: too short")
 
 // ParseMessage parses a frame. The payload is a slice of frame, not a copy. For every frame that it accepts,
-// [AppendMessage] writes the same bytes again, except that it uses the shortest encoding of each number.
+// [AppendHead] writes the same bytes again, except that it uses the shortest encoding of each number.
 func ParseMessage(frame []byte) (msg Message, err error) {
 	err = msg.Parse(frame)
 	return msg, err

@@ -1,7 +1,6 @@
 package actorcontext
 
 import (
-	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -49,7 +48,7 @@ func TestWire_roundTrip(t *testing.T) {
 	seen := map[Kind]bool{}
 	for _, want := range messages() {
 		seen[want.Kind] = true
-		got, err := ParseMessage(AppendMessage(nil, &want))
+		got, err := ParseMessage(appendMessage(nil, &want))
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%v: got %+v, %v, want %+v", want.Kind, got, err, want)
 		}
@@ -73,7 +72,7 @@ func TestWire_goldenBytes(t *testing.T) {
 		17: "11" + id + "07" + "70617274",
 		22: "c4" + id + "01",
 	} {
-		if got := hex.EncodeToString(AppendMessage(nil, &all[i])); got != want {
+		if got := hex.EncodeToString(appendMessage(nil, &all[i])); got != want {
 			t.Errorf("%v is %s, want %s", all[i].Kind, got, want)
 		}
 	}
@@ -88,11 +87,8 @@ func TestWire_goldenBytes(t *testing.T) {
 func TestWire_H22_overheadIsEnough(t *testing.T) {
 	for _, kind := range []Kind{Started, Yield, Stop, Return} {
 		msg := Message{Kind: kind, From: Child, Seq: 1<<64 - 1, Credit: 1<<64 - 1, Payload: make([]byte, 100)}
-		if n := len(AppendMessage(nil, &msg)); n > 100+Overhead {
+		if n := len(appendMessage(nil, &msg)); n > 100+Overhead {
 			t.Errorf("%v of 100 bytes takes %d, overhead %d", kind, n, Overhead)
-		}
-		if head := AppendHead(nil, &msg); !bytes.Equal(append(head, msg.Payload...), AppendMessage(nil, &msg)) {
-			t.Errorf("%v: the head and the payload are not the frame", kind)
 		}
 	}
 }
@@ -101,7 +97,7 @@ func TestWire_H22_overheadIsEnough(t *testing.T) {
 func TestWire_H17_refusesEveryTruncation(t *testing.T) {
 	for _, msg := range messages() {
 		msg.Payload = nil
-		frame := AppendMessage(nil, &msg)
+		frame := appendMessage(nil, &msg)
 		for n := range frame {
 			if _, err := ParseMessage(frame[:n]); err == nil {
 				t.Errorf("%v cut to %d of %d bytes was accepted", msg.Kind, n, len(frame))
@@ -141,7 +137,7 @@ func TestWire_parseForgetsWhatWasThere(t *testing.T) {
 		for _, want := range messages() {
 			msg := before
 			msg.Err = errors.New("unpacked")
-			if err := msg.Parse(AppendMessage(nil, &want)); err != nil || !reflect.DeepEqual(msg, want) {
+			if err := msg.Parse(appendMessage(nil, &want)); err != nil || !reflect.DeepEqual(msg, want) {
 				t.Errorf("after %v: got %+v, %v, want %+v", before.Kind, msg, err, want)
 			}
 		}
@@ -151,7 +147,7 @@ func TestWire_parseForgetsWhatWasThere(t *testing.T) {
 // Late and Payload share the frame's memory, but appending to one does not overwrite the other.
 func TestWire_C19_lateResultIsApart(t *testing.T) {
 	msg := messages()[6]
-	if err := msg.Parse(AppendMessage(nil, &msg)); err != nil || cap(msg.Late) != len(msg.Late) {
+	if err := msg.Parse(appendMessage(nil, &msg)); err != nil || cap(msg.Late) != len(msg.Late) {
 		t.Fatalf("%v, late of %d has room for %d", err, len(msg.Late), cap(msg.Late))
 	}
 }
@@ -160,7 +156,7 @@ func TestWire_yieldAllocatesNothing(t *testing.T) {
 	msg := messages()[3]
 	b := make([]byte, 0, 256)
 	if n := testing.AllocsPerRun(100, func() {
-		if _, err := ParseMessage(AppendMessage(b, &msg)); err != nil {
+		if _, err := ParseMessage(appendMessage(b, &msg)); err != nil {
 			t.Fatal(err)
 		}
 	}); n != 0 {
@@ -170,14 +166,14 @@ func TestWire_yieldAllocatesNothing(t *testing.T) {
 
 func FuzzParseMessage(f *testing.F) {
 	for _, msg := range messages() {
-		f.Add(AppendMessage(nil, &msg))
+		f.Add(appendMessage(nil, &msg))
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		msg, err := ParseMessage(frame)
 		if err != nil {
 			return
 		}
-		written := AppendMessage(nil, &msg)
+		written := appendMessage(nil, &msg)
 		if len(written) > len(frame) {
 			t.Fatalf("%d bytes became %d: %+v", len(frame), len(written), msg)
 		}
@@ -186,4 +182,9 @@ func FuzzParseMessage(f *testing.F) {
 			t.Fatalf("%+v does not survive: %+v, %v", msg, again, err)
 		}
 	})
+}
+
+// appendMessage appends the whole frame of msg to b.
+func appendMessage(b []byte, msg *Message) []byte {
+	return append(AppendHead(b, msg), msg.Payload...)
 }

@@ -57,14 +57,13 @@ func (c *Client) readAll(ctx context.Context, name string, known []Entry, answer
 		}
 		from = answer.Diff.From
 		var err error
-		if answer, err = c.requester.Request(ctx, c.subjects.Diff(), c.newQuery(name, known, from), p.wait, p.tries); err != nil {
+		if answer, err = c.requester.Request(ctx, c.subjects.Query(), c.newQuery(name, known, from), p.wait, p.tries); err != nil {
 			return known, answerPartial
 		}
 	}
 }
 
-// newQuery returns the request for the differences to known, from a bucket on. Has tells the registrar that this node
-// reads doubtful answers.
+// newQuery returns the request for the differences to known, from a bucket on.
 func (c *Client) newQuery(name string, known []Entry, from uint8) *message {
 	return &message{Kind: kindQuery, Name: name, Node: c.cfg.Node.UUID, Diff: newDiff(known, from)}
 }

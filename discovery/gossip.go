@@ -22,8 +22,6 @@ import (
 
 // Limits and intervals of the gossip.
 const (
-	// maxBroadcast is the size of the largest broadcast. It fits into a packet with any realm and key.
-	maxBroadcast = 1200
 	// ballastSize is the size of a broadcast that fits into no packet, and so stays in the queue forever. It
 	// works around a bug in memberlist 0.7, whose queue restarts its numbering whenever it is empty, even in the
 	// middle of a round. Two broadcasts of equal length can then get the same number, and one is lost.

@@ -209,3 +209,6 @@ func TestGossip_neitherJoinsALiveMemberAgainNorSendsToADeadOne(t *testing.T) {
 		}
 	})
 }
+
+// maxBroadcast is the size of the largest broadcast. It fits into a packet with any realm and key.
+const maxBroadcast = 1200

@@ -145,12 +145,7 @@ func (r *Registrar) start(ctx context.Context, peers []string) (err error) {
 	if err != nil {
 		return err
 	}
-	leaveDiffs, err := r.cfg.Bus.Subscribe(r.subjects.Diff(), queryQueue, r.receive)
-	if err != nil {
-		unsubscribe()
-		return err
-	}
-	r.leaveQueries = sync.OnceFunc(func() { unsubscribe(); leaveDiffs() })
+	r.leaveQueries = sync.OnceFunc(unsubscribe)
 	r.unsubscribe = append(r.unsubscribe, r.leaveQueries)
 	if err := errors.Join(r.serveRing(), r.serveDirectory()); err != nil {
 		return err

@@ -31,7 +31,7 @@ type foreignError struct {
 func (e *foreignError) Error() string { return e.build.Check("the server", "this process").Error() }
 
 func (e *foreignError) Unwrap() error {
-	return &fault.Incompatible{Theirs: [2]int{e.build.Protocol, e.build.Protocol}, Ours: [2]int{release.Protocol, release.Protocol}}
+	return &fault.Incompatible{Theirs: e.build.Protocol, Ours: release.Protocol}
 }
 
 // checkProtocol returns a [*foreignError] if data is a message of another protocol.

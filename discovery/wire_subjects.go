@@ -67,9 +67,6 @@ func isNodeSubject(subject, prefix string, node identity.UUID) bool {
 // Query is where nodes ask one of the registrars for the actors with a name.
 func (s subjects) Query() string { return s.prefix + "reg.query" }
 
-// Diff is where nodes ask for the rest of a [diff].
-func (s subjects) Diff() string { return s.prefix + "api.diff" }
-
 // Evidence is where nodes report to all registrars that a node or an actor seems to be gone.
 func (s subjects) Evidence() string { return s.prefix + "reg.evidence" }
 

@@ -135,27 +135,20 @@ func (e *Exited) Error() string {
 // ErrorType returns the stable label of this error in telemetry.
 func (*Exited) ErrorType() string { return "exited" }
 
-// An Incompatible says that two processes have no version of a protocol in common. Nothing was
+// An Incompatible says that two processes speak different protocols. Nothing was
 // done. One of them must be upgraded.
 type Incompatible struct {
-	Theirs [2]int `cbor:"1,keyasint"` // the oldest and the newest version of the other process
-	Ours   [2]int `cbor:"2,keyasint"`
+	Theirs int `cbor:"1,keyasint"` // the number of the other process
+	Ours   int `cbor:"2,keyasint"`
 }
 
-// Error names the versions, and says which process to upgrade.
+// Error names the protocols, and says which process to upgrade.
 func (e *Incompatible) Error() string {
 	behind := "the other one"
-	if e.Ours[1] < e.Theirs[0] {
+	if e.Ours < e.Theirs {
 		behind = "this one"
 	}
-	return fmt.Sprintf("it speaks %s, this one %s: upgrade %s", versions(e.Theirs), versions(e.Ours), behind)
-}
-
-func versions(v [2]int) string {
-	if v[0] == v[1] {
-		return fmt.Sprintf("version %d", v[0])
-	}
-	return fmt.Sprintf("versions %d to %d", v[0], v[1])
+	return fmt.Sprintf("it speaks protocol %d, this one %d: upgrade %s", e.Theirs, e.Ours, behind)
 }
 
 // ErrorType returns the stable label of this error in telemetry.

@@ -95,7 +95,7 @@ type Port struct {
 	timer   *time.Timer    // wakes the writer when something is due
 	backups backups
 
-	framesIn, batchesIn, malformed, unreachable, restored atomic.Uint64
+	framesIn, malformed, unreachable, restored atomic.Uint64
 
 	// isIdle is set while the writer sleeps, no goroutine is publishing, and delivering is 0. Push reads it without
 	// locking mu.
@@ -123,8 +123,8 @@ type Stats struct {
 	FramesSent, BatchesSent, BatchesResent uint64
 	// FramesLost and BatchesLost count what was given up before it was acknowledged, and what Close
 	// had no time to send.
-	FramesLost, BatchesLost         uint64
-	FramesReceived, BatchesReceived uint64
+	FramesLost, BatchesLost uint64
+	FramesReceived          uint64
 	// Duplicates counts batches that had been received before or belonged to an old epoch. Gaps
 	// counts batches that arrived before an earlier one. Both are dropped.
 	Duplicates, Gaps uint64
@@ -254,7 +254,7 @@ func (p *Port) Stats() Stats {
 	s := p.table.stats
 	s.WaitingBytes, s.KeptBytes = p.table.waiting, p.table.unacked
 	p.mu.Unlock()
-	s.FramesReceived, s.BatchesReceived = p.framesIn.Load(), p.batchesIn.Load()
+	s.FramesReceived = p.framesIn.Load()
 	s.Malformed, s.Unreachable = p.malformed.Load(), p.unreachable.Load()
 	return s
 }

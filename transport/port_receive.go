@@ -64,7 +64,6 @@ func (p *Port) receiveFrom(peer identity.UUID, class Class, data []byte) {
 		p.receiver.Lost(from.id, errReset)
 	}
 	if v == batchAccepted {
-		p.batchesIn.Add(1)
 		p.framesIn.Add(uint64(h.frames))
 		for frame := []byte(nil); len(frames) > 0; {
 			frame, frames = nextFrame(frames)

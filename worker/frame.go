@@ -108,7 +108,7 @@ type Frame struct {
 	Window      int             `json:"window,omitempty"`    // each side's initial credit; 0 means no flow control
 	MaxBytes    int             `json:"max_bytes,omitempty"` // the limit of binary values; 0 means no binary frames
 	Plain       bool            `json:"plain,omitempty"`     // the argument only begins like the packed ones of a Python function
-	Format      string          `json:"format,omitempty"`    // how the argument or the value is written; see the package comment
+	Format      string          `json:"format,omitempty"`    // how the argument is written; see the package comment
 	ArgSize     int             `json:"arg_size,omitempty"`  // the size of an argument that is sent in parts
 
 	Attempt int    `json:"attempt,omitempty"` // from 1; 0 stands for 1

@@ -178,7 +178,7 @@ class Retry extends Error {
 class Snooze extends Error {
   /** @param {number} delay In milliseconds. */
   constructor(delay) {
-    super("the job has asked to snooze, which only a queued run can do: queue the work, or update its node if it was queued");
+    super("the job has asked to snooze, which only a queued run can do: queue the work");
     if (!isCount(delay)) throw new RangeError(`the delay is ${delay}, but must be a number of milliseconds`);
     this.delay = delay;
   }

@@ -64,6 +64,17 @@ func removeAfterFor(a Applicant, token *Token) (time.Duration, error) {
 	return cmp.Or(token.RemoveAfter, a.RemoveAfter), nil
 }
 
+// markEphemeral makes the machines ephemeral whose join tokens are. A stored machine may lack the mark.
+func markEphemeral(all []Machine, tokens map[string]Token) {
+	byToken := make(map[string]time.Duration)
+	for _, t := range tokens {
+		byToken[t.ID()] = t.RemoveAfter
+	}
+	for i, m := range all {
+		all[i].RemoveAfter = cmp.Or(m.RemoveAfter, byToken[m.Token])
+	}
+}
+
 // tidyEphemeral drops the machines that may be forgotten, except those in untold, which wait for [State.ForgetExpired].
 // It modifies all.
 func tidyEphemeral(all, untold []Machine, now time.Time) []Machine {
@@ -126,7 +137,7 @@ func (m *Member) BecomeEphemeral(ctx context.Context, removeAfter time.Duration)
 	if err := m.Refresh(ctx); err != nil || m.standing.RemoveAfter > 0 {
 		return err
 	}
-	return errors.New("the server does not know ephemeral machines; update it")
+	return errors.New("the server that has answered has not heard of the change yet; try again")
 }
 
 // Rejoin uses a token to replace the key of a machine that has expired. Its running nodes connect with the new one. No

@@ -95,6 +95,8 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 		}
 	}
 	removals := mergeRemovals(slices.Concat(l.Removals, other.Removals))
+	machines := mergeMachines(slices.Concat(l.Machines, other.Machines))
+	markEphemeral(machines, tokens)
 	// Old expiries that only other has are not taken, or servers would hand them back and forth.
 	var untold []Machine
 	if len(l.Others("")) > 1 {
@@ -105,7 +107,7 @@ func (l *Ledger) merge(other *Ledger, now time.Time) Ledger {
 		Tokens:  slices.SortedFunc(maps.Values(tokens), func(a, b Token) int { return strings.Compare(a.Hash, b.Hash) }),
 		Servers: newestServers(slices.Concat(l.Servers, other.Servers), removals),
 
-		Machines: tidyEphemeral(mergeMachines(slices.Concat(l.Machines, other.Machines)), untold, now),
+		Machines: tidyEphemeral(machines, untold, now),
 		Removals: removals,
 		Owners:   l.Owners.mergedWith(other.Owners),
 		Logins:   loginsOf(slices.Concat(l.Logins, other.Logins), all),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
+	"github.com/tandem-actors/tandem/internal/stored"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -24,12 +25,9 @@ const (
 	maxOwnersSize = 64 << 10
 )
 
-// retiredWords are lines that stored files may have, and that name no owner.
-var retiredWords = []string{"except-logins", "with-logins"}
-
 // An OwnerList is the latest edit of the file of owners. The zero value allows no owner.
 type OwnerList struct {
-	Lines  string `json:"lines"`  // Each has a name, allOwners or one of retiredWords.
+	Lines  string `json:"lines"`  // Each has a name, allOwners or one of [stored.OwnerWords].
 	Edited int64  `json:"edited"` // In Unix milliseconds. It is later than each edit that its server knew.
 }
 
@@ -47,7 +45,7 @@ func (s *State) AccessOfMachines(owner string) owners.Access {
 	switch {
 	case keys.CheckOwner(owner) != nil:
 		return owners.Closed
-	case lines[owner] && !slices.Contains(retiredWords, owner):
+	case lines[owner] && !slices.Contains(stored.OwnerWords, owner):
 		return owners.Open
 	case s.isLogin(owner):
 		return owners.ClosedLogin

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
+	"github.com/tandem-actors/tandem/internal/stored"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -171,7 +172,7 @@ func TestOwners_E18_theStarOfASeedOpensNoLogin(t *testing.T) {
 func TestOwners_E18_aRetiredWordNamesNoLogin(t *testing.T) {
 	t.Parallel()
 	s := must(Create(t.TempDir(), nil))
-	for _, word := range retiredWords {
+	for _, word := range stored.OwnerWords {
 		addLogin(s, word, time.Time{})
 		must(0, writeFile(s.dir, ownersFile, []byte("*\n"+word+"\n")))
 		if got := s.AccessOfMachines(word); got != owners.ClosedLogin {

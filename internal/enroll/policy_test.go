@@ -56,6 +56,15 @@ func TestLedger_E15_forgetsOnlyExpiredMachines(t *testing.T) {
 	}
 }
 
+func TestMerge_marksAStoredMachineWhoseTokenIsEphemeral(t *testing.T) {
+	t.Parallel()
+	token := Token{Hash: strings.Repeat("a", 64), Kind: Join, RemoveAfter: time.Minute}
+	l := Ledger{Tokens: []Token{token}, Machines: []Machine{{Hash: "1", Token: token.ID()}, {Hash: "2"}}}
+	if got := l.merge(new(Ledger), time.Now()).Machines; got[0].RemoveAfter != time.Minute || got[1].RemoveAfter != 0 {
+		t.Errorf("the machines are %+v, and only the first should be ephemeral", got)
+	}
+}
+
 func TestExpire_sparesAMachineWhoseCloneHasJustJoined(t *testing.T) {
 	t.Parallel()
 	f := newServer(t, "a", nil)

@@ -29,7 +29,7 @@ func TestLongAccess_everyRouteWithEveryKindOfJob(t *testing.T) {
 	w.awaitDenial() // Until then, the id of another owner's batch gets status 502.
 	for _, v := range []jobVisitor{{"", "math", "alice"}, {"bob", "math", "alice"}, {"alice", "math", "bob"}, {"bob", "math", "bob"}, {"alice", "other", "alice"}, alicesJob} {
 		l.cfg.Owner, l.cfg.Calls = v.owner, []string{v.calls}
-		if _, err := l.pool.Reload(testkit.Soon(t), l.cfg); err != nil {
+		if _, err := l.pool.Reload(testkit.Soon(t), l.cfg, nil); err != nil {
 			t.Fatal(err)
 		}
 		b := l.borrow("", as(v.caller))

@@ -81,7 +81,7 @@ func TestInternal_isRefusedAtEveryEntrance(t *testing.T) {
 		for path, want := range map[string]string{
 			"kind:room/start": "call entity:room:KEY", "kind%3Aroom/entity": "is internal", "kind:room/condition": "is internal",
 			"mcp:tools/announcement": "tools/list", "math/actor:wait": "own endpoints", "entity:room:a/actor:holder": "is internal",
-			"math/pool:line": "is internal", "math/pool:backlog": "is internal",
+			"math/pool:backlog": "is internal",
 		} {
 			w.expect(403, want, "POST /v1/actors/"+path, order, append([]string{as("admin")}, headers...)...)
 		}

@@ -88,7 +88,7 @@ func isOtherWork(ctx context.Context, n *cluster.Node, id, owner string) bool {
 	if new(identity.UUID).UnmarshalText([]byte(id)) != nil {
 		return false
 	}
-	x, err := n.Internal(door.Key{}).Journal().Explain(ctx, id)
+	x, err := n.Internal(door.Key{}).Journal().Explain(ctx, id, "")
 	return err == nil && slices.Contains([]string{runs.KindRun, runs.KindContext, runs.KindActor}, x.Of) && viewer.ExplanationFor(owner, x) == nil
 }
 

@@ -198,7 +198,7 @@ func TestIDs_lastDigitsStandOnlyForOwnWork(t *testing.T) {
 		t.Fatal(list, err)
 	}
 	testkit.Eventually(t, "the registrar has both runs of alice", func() bool { // Their node reports them later.
-		_, err := w.near.Internal(door.Key{}).Journal().ExplainFor(testkit.Soon(t), run, "alice")
+		_, err := w.near.Internal(door.Key{}).Journal().Explain(testkit.Soon(t), run, "alice")
 		return errors.Is(err, cluster.ErrMisuse)
 	})
 	for _, route := range routes {

@@ -278,7 +278,7 @@ func TestForJobs_listensWhileAProcessNeedsIt(t *testing.T) {
 	l := w.serveLender(pool.Config{Workers: 1})
 	reload := func(calls ...string) {
 		l.cfg.Calls = calls
-		if _, err := l.pool.Reload(testkit.Soon(t), l.cfg); err != nil {
+		if _, err := l.pool.Reload(testkit.Soon(t), l.cfg, nil); err != nil {
 			t.Fatal(err)
 		}
 	}

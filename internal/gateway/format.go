@@ -31,16 +31,11 @@ func (r *RawHeaders) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// declaredFormat returns the format that a request names for its argument, or "".
-func declaredFormat(h http.Header) string {
-	_, parameters, _ := mime.ParseMediaType(h.Get("Content-Type")) // An invalid type declares nothing.
-	return parameters["format"]
-}
-
 // formatOf returns the format of the argument of a request with the headers h. One that is not known is plain, because
 // other programs may use that parameter, too.
 func formatOf(h http.Header) string {
-	if format := declaredFormat(h); format == tagged.FormatTags || tagged.IsFromGo(format) {
+	_, parameters, _ := mime.ParseMediaType(h.Get("Content-Type")) // An invalid type declares nothing.
+	if format := parameters["format"]; format == tagged.FormatTags || tagged.IsFromGo(format) {
 		return format
 	}
 	return tagged.FormatPlain

@@ -19,7 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
-// A Spec says what a job does. It is also a message to the managers of runs, so the names of its fields must stay.
+// A Spec says what a job does. Queued runs store it, so the names of its fields must stay.
 type Spec struct {
 	Endpoint string
 	Arg      []byte `cbor:",omitempty"` // JSON.

@@ -46,9 +46,9 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 		f.Add(seed)
 	}
 	encode := func(q any) []byte { return must.Get(encoder.Marshal(q)) }
-	add(encode(Short(fuzzID)), s.explain(), s.work())
-	add(encode(ownerQuestion{Short(fuzzID), "alice"}), s.explainFor())
-	add(encode(ownerQuestion{ID: Short(fuzzID)}))
+	add(encode(Short(fuzzID)), s.work())
+	add(encode(ExplainQuestion{Short(fuzzID), "alice"}), s.explain())
+	add(encode(ExplainQuestion{ID: Short(fuzzID)}), s.explain())
 	add(encode(HistoryQuestion{Runs: &RunQuery{By: "alice"}}), s.history())
 	add(encode(HistoryQuestion{Record: fuzzID}), s.history())
 	add(encode(HistoryQuestion{Key: Hash{1}}), s.history())
@@ -71,7 +71,7 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 			}
 		}
 		explain := func(id, owner string) (*Explanation, error) {
-			if !IsID(id) || owner == "" {
+			if !IsID(id) {
 				t.Errorf("the registrar explains %q for %q", id, owner)
 			}
 			return Explain(fuzzEvents(), id)
@@ -82,8 +82,7 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 		}}
 		defer must.Get(l.Serve())()
 		defer must.Get(c.ServeHistory(fuzzFinder{}))()
-		defer must.Get(c.ServeExplanationsFor(explain))()
-		defer must.Get(c.ServeExplanations(func(id string) (*Explanation, error) { return explain(id, "anyone") }))()
+		defer must.Get(c.ServeExplanations(explain))()
 		for subject, handle := range bus.handlers {
 			handle(subject, subject, data)
 		}
@@ -93,7 +92,7 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 func FuzzRegistrarAnswer_canBeShown(f *testing.F) {
 	for _, a := range []any{
 		explainAnswer{Explanation: must.Get(json.Marshal(must.Get(Explain(fuzzEvents(), fuzzID.String()))))},
-		explainAnswer{Failure: "several", IsAmbiguous: true, Matches: []string{"a", "b"}},
+		explainAnswer{Failure: "several", Matches: []string{"a", "b"}},
 		historyAnswer{Record: &RunRecord{Run: fuzzRun, Args: []byte(`{"stdin":"secret"}`), Result: []byte("1")}},
 		Located{Targets: []Target{{fuzzChild, fuzzID, "work", fuzzParent}}},
 	} {
@@ -103,7 +102,7 @@ func FuzzRegistrarAnswer_canBeShown(f *testing.F) {
 	n.subjects = newSubjects("")
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n.bus = &cannedBus{answer: data}
-		if x, err := n.Explain(t.Context(), Short(fuzzID)); err == nil {
+		if x, err := n.Explain(t.Context(), Short(fuzzID), ""); err == nil {
 			mustShow(t, []any{x, x.Lines()})
 		}
 		if r, err := n.FindRecord(t.Context(), fuzzID); err == nil {

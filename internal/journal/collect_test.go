@@ -25,14 +25,12 @@ type testNode struct {
 	bus *transport.MemoryBus
 }
 
-func nothingRuns(int) ([]journal.Event, int) { return nil, 0 }
-
 // newTestNode starts a node that publishes its events until the test ends.
 func newTestNode(t *testing.T, fabric *transport.Memory, name string) *testNode {
 	t.Helper()
 	n := &testNode{id: identity.NodeID{Name: name, UUID: identity.New()}, bus: fabric.Attach()}
 	n.Node = journal.NewNode(n.id)
-	if err := n.Serve(n.bus, "", nothingRuns); err != nil {
+	if err := n.Serve(n.bus, "", journal.SearchAmong()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())

@@ -19,7 +19,6 @@ const maxExplains = 4
 type explainAnswer struct {
 	Explanation []byte `cbor:"1,keyasint,omitempty"` // JSON, or nothing after a failure.
 	Failure     string `cbor:"2,keyasint,omitempty"`
-	IsAmbiguous bool   `cbor:"3,keyasint,omitempty"`
 
 	Matches     []string `cbor:"4,keyasint,omitempty"` // The first of an [AmbiguousError].
 	IsUncertain bool     `cbor:"5,keyasint,omitempty"` // The id is unknown, but may exist.
@@ -30,38 +29,26 @@ const maxMatches = 8
 
 // failureOf returns the answer for an error of an explanation.
 func failureOf(err error) explainAnswer {
-	a := explainAnswer{Failure: err.Error(), IsAmbiguous: errors.Is(err, fault.ErrMisuse), IsUncertain: errors.Is(err, fault.ErrUnreachable)}
+	a := explainAnswer{Failure: err.Error(), IsUncertain: errors.Is(err, fault.ErrUnreachable)}
 	if several, ok := errors.AsType[*AmbiguousError](err); ok {
 		a.Matches = several.Matches[:min(len(several.Matches), maxMatches)]
 	}
 	return a
 }
 
-// ServeExplanations answers the questions of [Node.Explain] with explain until stop is called. An error of explain that
-// matches [fault.ErrMisuse] says that the id is ambiguous, and any other that it is unknown. One that matches
-// [fault.ErrUnreachable] adds that the id may exist nevertheless.
-func (c *Collector) ServeExplanations(explain func(id string) (*Explanation, error)) (stop func(), err error) {
-	return hedge.Serve(c.cfg.Bus, c.subjects.explain(), maxExplains, func(data []byte) []byte {
-		var id string
-		if decoder.Unmarshal(data, &id) != nil || !IsID(id) {
-			return nil
-		}
-		return encodeExplanation(explain(id))
-	})
-}
-
-// An ownerQuestion asks about an id within the work of an owner.
-type ownerQuestion struct {
+// An ExplainQuestion asks about an id within the work of an owner, or within all work if that is empty.
+type ExplainQuestion struct {
 	ID    string `cbor:"1,keyasint"`
 	Owner string `cbor:"2,keyasint"`
 }
 
-// ServeExplanationsFor answers the questions of [Node.ExplainFor] with explain until stop is called; see
-// [Collector.ServeExplanations] for its errors.
-func (c *Collector) ServeExplanationsFor(explain func(id, owner string) (*Explanation, error)) (stop func(), err error) {
-	return hedge.Serve(c.cfg.Bus, c.subjects.explainFor(), maxExplains, func(data []byte) []byte {
-		var q ownerQuestion
-		if decoder.Unmarshal(data, &q) != nil || !IsID(q.ID) || q.Owner == "" {
+// ServeExplanations answers the questions of [Node.Explain] with explain until stop is called. An error of explain says
+// that the id is unknown, unless it wraps an [*AmbiguousError]. One that matches [fault.ErrUnreachable] adds that the id
+// may exist nevertheless.
+func (c *Collector) ServeExplanations(explain func(id, owner string) (*Explanation, error)) (stop func(), err error) {
+	return hedge.Serve(c.cfg.Bus, c.subjects.explain(), maxExplains, func(data []byte) []byte {
+		var q ExplainQuestion
+		if decoder.Unmarshal(data, &q) != nil || !IsID(q.ID) {
 			return nil
 		}
 		return encodeExplanation(explain(q.ID, q.Owner))
@@ -84,36 +71,25 @@ func encodeExplanation(x *Explanation, err error) []byte {
 	return must.Get(encoder.Marshal(failureOf(err)))
 }
 
-// Explain asks a registrar who has stopped what has that id; see the function [Explain]. The error matches
-// [fault.ErrNotFound] if nothing is known of id, [fault.ErrMisuse] if it is no id or several things have it, and
-// [fault.ErrUnreachable] if no registrar answers. If the registrar knows nothing of id but may lack it, the error matches
-// both ErrNotFound and ErrUnreachable. If the registrar says what has the id, the error wraps an [*AmbiguousError].
-func (n *Node) Explain(ctx context.Context, id string) (*Explanation, error) {
-	return n.explain(ctx, id, n.subjects.explain(), id)
-}
-
-// ExplainFor asks a registrar who stopped what has that id (see [Node.Explain]), for an owner who may see only their
-// own work. The ids of other work are unknown.
-func (n *Node) ExplainFor(ctx context.Context, id, owner string) (*Explanation, error) {
-	return n.explain(ctx, id, n.subjects.explainFor(), ownerQuestion{id, owner})
-}
-
-// explain sends a question about id to subject.
-func (n *Node) explain(ctx context.Context, id, subject string, question any) (*Explanation, error) {
+// Explain asks a registrar who has stopped what has that id; see the function [Explain]. Unless owner is empty, the ids
+// of the work of others are unknown.
+//
+// The error matches [fault.ErrNotFound] if nothing is known of id, [fault.ErrMisuse] if it is no id or several things
+// have it, and [fault.ErrUnreachable] if no registrar answers. If the registrar knows nothing of id but may lack it, the
+// error matches both ErrNotFound and ErrUnreachable. If several things have the id, it wraps an [*AmbiguousError].
+func (n *Node) Explain(ctx context.Context, id, owner string) (*Explanation, error) {
 	if !IsID(id) {
 		return nil, &answerError{fmt.Sprintf("%.64q is not an id", id), fault.ErrMisuse}
 	}
 	var a explainAnswer
 	x := new(Explanation)
-	switch err := n.askAndRetry(ctx, subject, question, &a); {
+	switch err := n.askAndRetry(ctx, n.subjects.explain(), ExplainQuestion{id, owner}, &a); {
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err != nil:
 		return nil, &answerError{"no registrar has explained the id: " + err.Error(), fault.ErrUnreachable}
-	case a.IsAmbiguous && len(a.Matches) > 0:
+	case len(a.Matches) > 0:
 		return nil, &answerError{a.Failure, errors.Join(fault.ErrMisuse, &AmbiguousError{ID: id, Matches: a.Matches})}
-	case a.IsAmbiguous:
-		return nil, &answerError{a.Failure, fault.ErrMisuse}
 	case a.IsUncertain:
 		return nil, &answerError{a.Failure, errors.Join(fault.ErrNotFound, fault.ErrUnreachable)}
 	case a.Failure != "":

@@ -69,7 +69,7 @@ func FuzzBatch(f *testing.F) {
 		f.Add(must.Get(encoder.Marshal(batch{Version: wireVersion, Node: fuzzNode, To: 99, Events: events[i:min(i+3, len(events))]})))
 	}
 	f.Add(must.Get(encoder.Marshal(batch{
-		Version: wireVersion, Node: fuzzNode, Running: 1, Pools: []Pool{{Actor: fuzzChild, Workers: 2, Share: 0.5}},
+		Version: wireVersion, Node: fuzzNode, Running: 1, Pools: []Pool{{Actor: fuzzChild, Workers: 2, Waiting: 1}},
 		Runs: &RunList{Runs: []Run{fuzzRun}, More: true}, Direct: []identity.UUID{fuzzID}, Output: []byte("output"),
 	})))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -119,7 +119,7 @@ func FuzzQuestionsAndAnswers(f *testing.F) {
 	n := NewNode(fuzzNode)
 	n.subjects = newSubjects("")
 	n.runs = fuzzKeeper{}
-	n.running = func(int) ([]Event, int) { return fuzzEvents(), len(Kinds) }
+	n.search = SearchAmong(fuzzEvents()...)
 	for _, e := range fuzzEvents() {
 		n.Add(&e)
 	}

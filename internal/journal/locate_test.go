@@ -25,7 +25,7 @@ func TestLocate_aRequestIsUncertainOnlyIfItsWorkerIsSilent(t *testing.T) {
 			n.Requests = func() []journal.Event {
 				return []journal.Event{{Actor: request, Opener: true, Peer: identity.ActorID{Name: "sh", UUID: identity.New(), Node: nodes[callee]}, Endpoint: "run"}}
 			}
-			if err := n.Serve(bus, "", nothingRuns); err != nil {
+			if err := n.Serve(bus, "", journal.SearchAmong()); err != nil {
 				t.Fatal(err)
 			}
 			stop, err := (&journal.Locator{Bus: bus, Match: func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
@@ -83,7 +83,7 @@ func TestLocate_keepsALateEntityWhoseNodeIsSilent(t *testing.T) {
 			host, callee := identity.NodeID{Name: "host", UUID: identity.New()}, identity.NodeID{Name: "callee", UUID: identity.New()}
 			lamp := identity.ActorID{Name: "entity:lamp:a", UUID: identity.New(), Node: host}
 			call := journal.Event{Actor: identity.ActorID{Name: "sh", UUID: identity.New(), Node: callee}, Context: identity.New(), Peer: lamp}
-			if err := journal.NewNode(callee).Serve(bus, "", func(int) ([]journal.Event, int) { return []journal.Event{call}, 0 }); err != nil {
+			if err := journal.NewNode(callee).Serve(bus, "", journal.SearchAmong(call)); err != nil {
 				t.Fatal(err)
 			}
 			nodes, want := []identity.NodeID{callee, host}, journal.Target{Actor: lamp}

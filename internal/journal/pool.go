@@ -21,7 +21,7 @@ type Pool struct {
 	Ending   int              `json:"ending" cbor:"6,keyasint,omitempty" doc:"Workers that are being ended."`
 	Waiting  int              `json:"waiting" cbor:"7,keyasint,omitempty" doc:"Jobs that wait for a worker."`
 	Failed   uint64           `json:"failed" cbor:"8,keyasint,omitempty" doc:"Workers that ended, or had to, though nobody had asked for it."`
-	Share    float64          `json:"share,omitempty" cbor:"9,keyasint,omitempty" doc:"As waiting, but a job that waits for several pools counts as a part of one at each."`
+	Share    int              `json:"share,omitempty" cbor:"9,keyasint,omitempty" doc:"The same as waiting."`
 
 	Down        bool   `json:"down,omitempty" cbor:"10,keyasint,omitempty" doc:"The pool has no working worker, or cannot store the files of jobs. Workers that stopped because they were idle do not make it so."`
 	Concurrency int    `json:"concurrency,omitempty" cbor:"11,keyasint,omitempty" doc:"How many jobs each worker can run at the same time. Absent means 1."`

@@ -118,7 +118,7 @@ func (b *batch) halvePoolWork() (hasShrunk bool) {
 // checkPoolWork returns an error if w has a value that no pool reports. It also converts times to UTC
 // and shortens long texts.
 func checkPoolWork(w *work.Pool) error {
-	if math.IsNaN(w.Waiting) || w.Waiting < 0 || w.Waiting > math.MaxInt32 {
+	if w.Waiting < 0 || w.Waiting > math.MaxInt32 {
 		return fmt.Errorf("a pool at which %v jobs wait", w.Waiting)
 	}
 	w.Ends = w.Ends[:min(len(w.Ends), work.MaxEnds)]

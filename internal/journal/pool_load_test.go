@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -46,9 +45,7 @@ func TestBatch_refusesImpossibleWorkOfPools(t *testing.T) {
 	node := identity.NodeID{Name: "n", UUID: identity.New()}
 	for i, w := range []work.Pool{
 		{},
-		{Waiting: math.NaN()},
 		{Waiting: -1},
-		{Waiting: math.Inf(1)},
 		{Jobs: []work.Job{{Since: time.Unix(1<<40, 0)}}},
 		{Jobs: []work.Job{{Memory: -1}}},
 		{Jobs: []work.Job{{CPU: new(-time.Second)}}},

@@ -47,8 +47,7 @@ type Node struct {
 	// IsService reports whether an id is that of a service of the node, or of anything else that lists of work leave
 	// out. It is set like Direct.
 	IsService func(identity.ActorID) bool
-	// Search searches the running contexts, and Waiting lists the jobs that wait for a worker. They are set like Direct.
-	Search  func(limit int, wants work.Filter) (oldest []Event, total int)
+	// Waiting lists the jobs that wait for a worker. It is set like Direct.
 	Waiting func() []work.Item
 	// Entity returns the node's live entity with an id, or zero. It is set like Direct.
 	Entity func(identity.UUID) identity.ActorID
@@ -62,7 +61,7 @@ type Node struct {
 	realm     string
 	subjects  subjects
 	ring      eventRing
-	running   func(limit int) (oldest []Event, total int)
+	search    Search
 	published atomic.Uint64 // The number of the last published event. Only Publish sets it.
 	unflushed atomic.Int64  // Bytes that may not have reached the broker.
 	polled    chan struct{} // Signals that a collector has polled for that number.
@@ -146,12 +145,11 @@ func (n *Node) events(entries []Entry[Event]) []Event {
 }
 
 // Serve answers questions for the node's events, and for what runs now, until bus is closed.
-// running returns the oldest contexts, at most limit, and how many there are.
-func (n *Node) Serve(bus Bus, realm string, running func(limit int) (oldest []Event, total int)) error {
+func (n *Node) Serve(bus Bus, realm string, search Search) error {
 	n.bus = bus
 	n.realm = realm
 	n.subjects = newSubjects(realm)
-	n.running = running
+	n.search = search
 	_, err := bus.Subscribe(n.subjects.fetch(n.id.UUID), "", n.answer)
 	if err == nil {
 		_, err = bus.Subscribe(n.subjects.poll(), "", func(_, _ string, _ []byte) {
@@ -267,7 +265,7 @@ func (n *Node) answerRunning(q *question, b *batch) {
 		b.Events = owned[:min(len(owned), maxBatch)]
 		b.Running = len(owned) + omitted
 	case q.ID == "":
-		b.Events, b.Running = n.running(maxBatch)
+		b.Events, b.Running = n.search(maxBatch, func(work.Context) bool { return true })
 		b.Pools = n.poolStates()
 		if n.Direct != nil {
 			b.Direct = n.Direct()

@@ -105,6 +105,9 @@ const (
 	RunUnknown  = "unknown" // Its node does not answer, so it may go on.
 )
 
+// AfterBackup ends the reason of a lost run that was restored.
+const AfterBackup = "; it is known only from a backup, and may have begun or ended since"
+
 // IsOver reports whether r is known to have ended.
 func (r *Run) IsOver() bool {
 	return r.State != RunQueued && r.State != RunRunning && r.State != RunUnknown

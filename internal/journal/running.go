@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"math"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -11,16 +10,8 @@ import (
 // This file finds the running work that a registrar asks a node for. A full node that described all its contexts would
 // not answer within locateWait, and then nobody could cancel its work. So a node filters its contexts first.
 
-// runningWhere describes the oldest running contexts that pass the filter, as many as fit into an answer, and counts
-// all that pass it.
-func (n *Node) runningWhere(wants work.Filter) (oldest []Event, total int) {
-	if n.Search != nil {
-		return n.Search(maxBatch, wants)
-	}
-	all, _ := n.running(math.MaxInt)
-	all = keepWanted(all, wants)
-	return all[:min(len(all), maxBatch)], len(all)
-}
+// A Search describes the oldest running contexts that pass the filter, at most limit, and counts all that pass it.
+type Search func(limit int, wants work.Filter) (oldest []Event, total int)
 
 // cancelable describes the contexts and requests that pass the filter. Work that is already being canceled comes last,
 // because found may be longer than an answer. omitted counts the contexts that found lacks, but may miss canceled ones.
@@ -30,7 +21,7 @@ func (n *Node) cancelable(wants work.Filter) (found []Event, omitted int) {
 		requests = n.Requests()
 	}
 	isLive := func(c work.Context) bool { return !c.IsCanceled && wants(c) }
-	live, liveTotal := n.runningWhere(isLive)
+	live, liveTotal := n.search(maxBatch, isLive)
 	found = slices.Concat(live, keepWanted(requests, isLive))
 	if liveTotal > len(live) { // The answer is full, so a second search would only delay it.
 		return found, liveTotal - len(live)
@@ -40,7 +31,7 @@ func (n *Node) cancelable(wants work.Filter) (found []Event, omitted int) {
 		isListed[live[i].Context] = true
 	}
 	isEnding := func(c work.Context) bool { return c.IsCanceled && !isListed[c.ID] && wants(c) }
-	ending, endingTotal := n.runningWhere(isEnding)
+	ending, endingTotal := n.search(maxBatch, isEnding)
 	return slices.Concat(found, ending, keepWanted(requests, isEnding)), endingTotal - len(ending)
 }
 

@@ -4,17 +4,26 @@ import (
 	"testing"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 )
+
+// SearchAmong returns the search of a node on which these contexts run.
+func SearchAmong(running ...Event) Search {
+	return func(limit int, wants work.Filter) ([]Event, int) {
+		found := keepWanted(running, wants)
+		return found[:min(len(found), limit)], len(found)
+	}
+}
 
 func TestOwnedBy_listsOnceAContextThatIsCanceledMeanwhile(t *testing.T) {
 	t.Parallel()
 	ann := identity.ActorID{Name: "ann", UUID: identity.New()}
 	e := Event{Context: identity.New(), Peer: ann}
 	n := NewNode(identity.NodeID{})
-	n.running = func(int) ([]Event, int) {
+	n.search = func(limit int, wants work.Filter) ([]Event, int) {
 		now := e
 		e.Canceller = ann
-		return []Event{now}, 1
+		return SearchAmong(now)(limit, wants)
 	}
 	if owned, _ := n.ownedBy("ann"); len(owned) != 1 {
 		t.Errorf("got %d contexts, want 1", len(owned))
@@ -29,7 +38,7 @@ func TestOwnedBy_leavesOutOnlyServices(t *testing.T) {
 	n := NewNode(identity.NodeID{})
 	n.IsService = func(a identity.ActorID) bool { return a == service }
 	n.Requests = func() []Event { return []Event{{Actor: request, Peer: request}} }
-	n.running = func(int) ([]Event, int) { return []Event{{Actor: service, Context: identity.New(), Peer: request}}, 1 }
+	n.search = SearchAmong(Event{Actor: service, Context: identity.New(), Peer: request})
 	if owned, _ := n.ownedBy("ann"); len(owned) != 1 || owned[0].Actor != request {
 		t.Errorf("got %+v, want only the request", owned)
 	}

@@ -35,7 +35,7 @@ type Bus interface {
 //	tandem.<realm>.events.<node>         batches of node
 //	tandem.<realm>.n.<node>.events       asks node for more
 //	tandem.<realm>.api.locate            asks a registrar what has an id
-//	tandem.<realm>.api.explain-for       asks a registrar to explain an id within the work of an owner
+//	tandem.<realm>.api.explain           asks a registrar to explain an id
 //	tandem.<realm>.api.owned             asks a registrar for the work of an owner
 //	tandem.<realm>.api.work              asks a registrar for all work that runs or waits
 //	tandem.<realm>.api.no-queue          is answered only by a registrar that keeps no queue
@@ -57,7 +57,6 @@ func (s subjects) work() string               { return s.prefix + "api.work" }
 func (s subjects) noQueue() string            { return s.prefix + "api.no-queue" }
 func (s subjects) history() string            { return s.prefix + "api.history" }
 func (s subjects) explain() string            { return s.prefix + "api.explain" }
-func (s subjects) explainFor() string         { return s.prefix + "api.explain-for" }
 func (s subjects) batches(node string) string { return s.prefix + "events." + node }
 func (s subjects) receipts(node identity.UUID, id string) string {
 	return s.prefix + "n." + node.String() + ".receipts." + id
@@ -178,12 +177,9 @@ func (b *batch) check(node string) error {
 	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return p.Actor.Node.UUID != b.Node.UUID }):
 		return errors.New("a pool of another node")
 	case slices.ContainsFunc(b.Pools, func(p Pool) bool {
-		return min(p.Workers, p.Busy, p.Idle, p.Starting, p.Ending, p.Waiting, p.Concurrency, p.Running) < 0
+		return min(p.Workers, p.Busy, p.Idle, p.Starting, p.Ending, p.Waiting, p.Share, p.Concurrency, p.Running) < 0
 	}):
 		return errors.New("a pool with fewer workers or jobs than none")
-	// The negated comparison also rejects NaN.
-	case slices.ContainsFunc(b.Pools, func(p Pool) bool { return !(p.Share >= 0 && p.Share <= math.MaxInt32) }):
-		return errors.New("a pool with an impossible share of jobs")
 	}
 	if err := identity.CheckName(b.Node.Name); err != nil {
 		return err

@@ -19,7 +19,7 @@ const maxWork = 2 * maxBatch
 // answer may have room bytes.
 func (n *Node) answerWork(owner string, room int, b *batch) {
 	isService := n.serviceCheck()
-	b.Events, b.Running = n.runningWhere(func(c work.Context) bool { return isSelected(c.Opener, owner) && !isService(c.Actor) })
+	b.Events, b.Running = n.search(maxBatch, func(c work.Context) bool { return isSelected(c.Opener, owner) && !isService(c.Actor) })
 	var waiting []work.Item
 	if n.Waiting != nil {
 		waiting = slices.DeleteFunc(n.Waiting(), func(i work.Item) bool { return !isSelected(i.Opener, owner) })

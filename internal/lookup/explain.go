@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/discovery"
-	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
@@ -74,7 +73,7 @@ func (e *Explainer) Explain(ctx context.Context, id string, rights Rights) (*jou
 // ExplainAmong explains id to a client who may observe the cluster. It searches the work of owner, or all work if owner
 // is empty. The cheapest sources come first: events and stored runs, then the nodes, and last the failed calls.
 //
-// The error wraps a [*journal.UnknownError] or a [*journal.AmbiguousError]. The latter also matches [fault.ErrMisuse].
+// The error wraps a [*journal.UnknownError] or a [*journal.AmbiguousError].
 func (e *Explainer) ExplainAmong(ctx context.Context, id, owner string) (*journal.Explanation, error) {
 	s := search{e, owner}
 	x, err := s.explainConfirmed(ctx, id)
@@ -83,9 +82,6 @@ func (e *Explainer) ExplainAmong(ctx context.Context, id, owner string) (*journa
 	}
 	if isUnknown(err) {
 		x, err = s.explainCall(ctx, id, err)
-	}
-	if isAmbiguous(err) {
-		return nil, misuseError{err}
 	}
 	if err != nil {
 		return nil, err
@@ -96,12 +92,6 @@ func (e *Explainer) ExplainAmong(ctx context.Context, id, owner string) (*journa
 	}
 	return x, nil
 }
-
-// A misuseError also matches [fault.ErrMisuse], by which the journal's protocol recognizes an ambiguous id.
-type misuseError struct{ error }
-
-// Unwrap returns the error and [fault.ErrMisuse].
-func (e misuseError) Unwrap() []error { return []error{e.error, fault.ErrMisuse} }
 
 // A search explains ids within the work of one owner, or within all work if owner is empty. It leaves out the work of
 // others from the start, so that no answer depends on it.

@@ -89,8 +89,3 @@ type Outlook struct {
 	// LacksStandIn says that programs get [StandIn].Otherwise.
 	LacksStandIn bool
 }
-
-// IsExposed reports whether file is among the exposed secrets, or in one.
-func (o Outlook) IsExposed(file string) bool {
-	return slices.ContainsFunc(o.Exposed, func(path string) bool { return isWithin(file, path) })
-}

@@ -118,7 +118,7 @@ func hider() (err error) {
 	switch {
 	case got != method:
 		return fmt.Errorf("the method is %q: %w", got, why)
-	case outlook.IsExposed("up/state/key") != (method == ""), outlook.IsExposed("lent/key"):
+	case isExposed(outlook, "up/state/key") != (method == ""), isExposed(outlook, "lent/key"):
 		return fmt.Errorf("exposed are %v", outlook.Exposed)
 	case slices.Contains(outlook.Closed, realPath(".")) != (method == shim.Landlock):
 		return fmt.Errorf("closed are %v", outlook.Closed)
@@ -212,4 +212,9 @@ func runScript(g *Group, r *Restrictions, script string, isLasting bool) error {
 		return fmt.Errorf("%s: %v: %s", strings.TrimSpace(script), exit, bytes.TrimSpace(out))
 	}
 	return nil
+}
+
+// isExposed reports whether file is among the exposed secrets, or in one.
+func isExposed(o Outlook, file string) bool {
+	return slices.ContainsFunc(o.Exposed, func(path string) bool { return isWithin(file, path) })
 }

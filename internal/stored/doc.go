@@ -1,18 +1,19 @@
 // Package stored reads the forms in which earlier releases have stored data, so that the rest of the code knows only
 // today's. Nothing writes these forms any more, and what any release has stored must open.
 //
-// This package has the forms of values and of the names of directories. Package formats judges the runs that have no format, and package records upgrades
-// the entries of the history where they are decoded.
+// This package has the forms of values, files and cron expressions. Package formats judges the runs that have no format,
+// package records upgrades the entries of the history where they are decoded, and package rounds reads the last
+// decisions of release 0.4.
 //
-// Some readers need the private parts of their packages, and know their data only by its stored version:
+// Some readers do I/O, or need the private parts of their packages. They know their data only by its form:
 //
-//	registrar/history/store/format1.go    the file of releases 0.3 and 0.4, and their verdicts
-//	registrar/history/replica/format1.go  the last decisions of release 0.4
-//	registrar/history/postgres/migrations tables: 1 is release 0.4, 5 is 0.5, 6 is 0.6, and 7 is 0.7
-//	runproto/cron/stored.go               the days of the expressions of release 0.5
-//	command/batch/progress_gaps.go        what the progress files of earlier releases lack
-//	trust/secret/undecoded.go             the secrets with which release 0.7.0 has sealed vaults
-//	codec/tagged/durations.go             the formats of release 0.7.0 for the durations of Go
+//	registrar/history/store/format1.go     the file of releases 0.3 and 0.4
+//	registrar/history/postgres/migrations  tables: 1 is release 0.4, 5 is 0.5, 6 is 0.6, and 7 is 0.7
+//	registrar/dispatch/content_convert.go  the copies of results of release 0.7.0
+//	job/runs/key.go                        the claims of release 0.4, which name no run
+//	command/batch/progress_gaps.go         what the progress files of earlier releases lack
+//	enroll                                 servers without an id, machines with the shared key or without their token's mark
+//	trust/secret/undecoded.go              the secrets with which release 0.7.0 has sealed vaults
 //
 // The Python package has _unformatted.py and _durations.py for the same forms.
 package stored

@@ -32,7 +32,7 @@ var uses = map[string][]string{
 	"internal/trust":    {"identity", "internal/base"},
 	"internal/user":     libraryBelow("internal/user"),
 	"internal/protocol": {"identity", "internal/base", "fault", "internal/link"},
-	"internal/runproto": {"identity", "internal/base", "fault", "internal/link", "transport"},
+	"internal/runproto": {"identity", "internal/base", "fault", "internal/link", "transport", "internal/stored"},
 	"discovery":         {"identity", "internal/base", "fault", "internal/link", "internal/trust", "internal/protocol"},
 	"internal/journal":  {"identity", "internal/base", "fault", "internal/link", "internal/process", "internal/protocol"},
 	"worker":            {"internal/base", "internal/runproto", "telemetry"}, // Only otelworker needs the last.
@@ -42,6 +42,7 @@ var uses = map[string][]string{
 
 	// Each package of internal/stored is a folder of its own, below the code whose data it upgrades.
 	"internal/stored/formats": {"internal/codec", "internal/journal"},
+	"internal/stored/rounds":  {"identity"},
 	"internal/stored/records": libraryAnd("internal/job"),
 
 	"clustertest": libraryAnd("internal/simcluster", "internal/job", "internal/gateway", "internal/registrar"),
@@ -53,7 +54,7 @@ var uses = map[string][]string{
 	"internal/viewer":    libraryAnd("internal/serve", "internal/job"),
 	"internal/lookup":    libraryAnd("internal/serve", "internal/job", "internal/viewer"),
 	"internal/gateway":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer"),
-	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer", "internal/enroll", "internal/stored/records"),
+	"internal/registrar": libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/viewer", "internal/enroll", "internal/stored/records", "internal/stored/rounds"),
 	"internal/node":      libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll"), // Never internal/command: programs start nodes and servers, too.
 	"internal/command":   libraryAnd("internal/serve", "internal/job", "internal/lookup", "internal/gateway", "internal/registrar", "internal/enroll", "builtin", "internal/node"),
 	"service":            libraryAnd("internal/node"),

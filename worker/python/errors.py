@@ -78,7 +78,7 @@ class Snooze(Exception):
         self._tandem_retry = {"snooze": True, **Retry(self.delay)._tandem_retry}
         super().__init__(  # Only a caller gets this text.
             "the job has asked to snooze, which only a queued run can do: "
-            "queue the work, or update its node if it was queued"
+            "queue the work"
         )
 
     def __reduce__(self) -> tuple[Any, ...]:

@@ -153,15 +153,26 @@ func (a *Actor) names() string {
 	return `"` + strings.Join(names, `", "`) + `"`
 }
 
-// declared returns the names of the actor's endpoints, for the registry and for errors. It leaves out
-// those at which jobs wait for a worker, because users do not call them.
+// declared returns the names of the actor's endpoints. It leaves out the one at which jobs wait for a worker, because
+// users do not call that.
 func (a *Actor) declared() (names []string) {
 	for _, e := range a.endpoints {
-		if !spread.IsQueue(e.Name) {
+		if e.Name != spread.BacklogEndpoint {
 			names = append(names, e.Name)
 		}
 	}
 	return names
+}
+
+// EndpointsOf returns the names of the endpoints that an actor of n declares. The entry of a topic has none.
+func (n *Node) EndpointsOf(actor identity.UUID) ([]string, error) {
+	if a := n.Actor(actor); a != nil {
+		return a.declared(), nil
+	}
+	if n.Topics.entryName(actor) != "" {
+		return nil, nil
+	}
+	return nil, actorNotFound(actor)
 }
 
 // endpoint returns the endpoint of that name, or nil.

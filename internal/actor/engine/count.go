@@ -61,12 +61,6 @@ func (n *Node) CountFailedStart(a *Actor, caller *identity.ActorID, endpoint str
 	n.CountFailure(a.series, &a.ID, caller, endpoint)
 }
 
-// oldest describes the limit oldest endpoints that run here, and counts all. The journal calls it when it is asked what
-// runs on the node.
-func (n *Node) oldest(limit int) (oldest []journal.Event, total int) {
-	return n.describeRunning(limit, func(work.Context) bool { return true })
-}
-
 // describeRunning returns a ContextOpened event for each of the limit oldest endpoints that run here and pass the
 // filter, and the number of all that pass it. If a context is being canceled, its event names the canceller.
 func (n *Node) describeRunning(limit int, wants work.Filter) (oldest []journal.Event, total int) {
@@ -120,7 +114,7 @@ func (n *Node) read() (observe.Totals, observe.Gauges) {
 	}
 	n.eachWait(func(actor *identity.ActorID, jobs int, _ time.Time) { held.Waiting[seriesOf(actor)] += jobs })
 	for _, topic := range n.Topics.work() {
-		held.Waiting[n.Observer.Meter.SeriesBeside(topic.Name)] += int(topic.Work.Waiting)
+		held.Waiting[n.Observer.Meter.SeriesBeside(topic.Name)] += topic.Work.Waiting
 	}
 	for _, s := range n.Links.allSides() {
 		sent, received, waiting := s.Traffic()

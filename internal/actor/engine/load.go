@@ -29,7 +29,7 @@ func (n *Node) Load(jobsOf string, isPool func(name string) bool) map[string]*wo
 	}
 	wait := func(actor *identity.ActorID, jobs int, since time.Time) {
 		w := &of(actorname.Queue(actor.Name)).Work
-		w.Waiting += float64(jobs)
+		w.Waiting += jobs
 		w.Waits = []work.Wait{{Age: max(time.Since(since), work.LongestWait(w.Waits))}}
 	}
 	n.eachWait(wait)

@@ -102,10 +102,9 @@ func (n *Node) Listen(b transport.Bus, port transport.PortConfig) (err error) {
 	n.Observer.Journal.Direct, n.Observer.Journal.Requests = n.Port.Direct, n.runningRequests
 	n.Observer.Journal.Callees = n.callees
 	n.Observer.Journal.IsService = n.isUnlisted
-	n.Observer.Journal.Search = n.describeRunning
 	n.Observer.Journal.Callers = n.CallersOf
 	n.Observer.Journal.Entity = n.liveEntity
-	return n.Observer.Journal.Serve(b, port.Realm, n.oldest)
+	return n.Observer.Journal.Serve(b, port.Realm, n.describeRunning)
 }
 
 // Serve starts to watch the links and to publish the journal, until the node has closed.

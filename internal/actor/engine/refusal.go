@@ -38,8 +38,7 @@ func actorNotFound(actor identity.UUID) error {
 
 // nodeRefusal matches the texts with which a node says that an actor or an endpoint is not there, or that a call
 // would wait for itself. An endpoint that has run may return the same error values in the name of the same actor.
-// Released nodes send nothing else that tells the two apart, so these texts are part of the protocol: never change
-// them.
+// Nothing else tells the two apart, so these texts are part of the protocol.
 var nodeRefusal = lazy.Regexp(`(?s)^(` +
 	`no such actor: [-0-9a-f]{36} is not, or not any more, on this node|` +
 	`no such endpoint: actor ".*" declares (none|".*"), not ".*"|` +

@@ -84,7 +84,7 @@ func (n *Node) checkSharedLimits(a *Actor) error {
 
 // Describe says how the endpoints of a do runs. a may be nil.
 func (a *Actor) Describe() goworker.Description {
-	if a == nil || a.endpoint(spread.Endpoint) != nil { // A pool has a queue of its own.
+	if a == nil || a.endpoint(spread.BacklogEndpoint) != nil { // A pool has a queue of its own.
 		return nil
 	}
 	all := make(goworker.Description, len(a.endpoints))

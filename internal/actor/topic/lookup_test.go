@@ -12,22 +12,22 @@ import (
 	"github.com/tandem-actors/tandem/internal/link/hedge"
 )
 
-// An earlierServer answers only api.list.
-type earlierServer struct {
+// A listServer answers only api.list.
+type listServer struct {
 	hedge.Bus
 	records []discovery.Record
 }
 
-func (s earlierServer) Request(_ context.Context, subject string, _ []byte) ([]byte, error) {
+func (s listServer) Request(_ context.Context, subject string, _ []byte) ([]byte, error) {
 	if subject != "tandem.default.api.list" {
 		return nil, fault.ErrDenied
 	}
 	return json.Marshal(map[string]any{"actors": s.records})
 }
 
-func TestLister_machineFindsSuspectsAtAnEarlierServer(t *testing.T) {
+func TestLister_findsSuspectsButNoEvictedActors(t *testing.T) {
 	t.Parallel()
-	var server earlierServer
+	var server listServer
 	var all []identity.ActorID
 	for _, state := range []discovery.State{discovery.StateUp, discovery.StateSuspect, discovery.StateEvicted} {
 		id := identity.ActorID{Name: "x", UUID: identity.New(), Node: identity.NodeID{Name: "n", UUID: identity.New()}}

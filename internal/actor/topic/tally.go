@@ -54,7 +54,7 @@ func (h *Hub) Work() (all []work.Actor) {
 	for topic, r := range h.readers {
 		ended, waiting := r.tally.read()
 		name := work.TopicPrefix + topic
-		all = append(all, work.Actor{Name: name, Work: work.Pool{Waiting: float64(waiting), Ends: []work.Ends{{Counts: ended}}, CountID: r.id.UUID}})
+		all = append(all, work.Actor{Name: name, Work: work.Pool{Waiting: int(waiting), Ends: []work.Ends{{Counts: ended}}, CountID: r.id.UUID}})
 		series, more := h.node.Observer.Meter.SeriesBeside(name), ended.Since(r.tally.metered)
 		series.Count(work.Succeeded, more.Ended-more.Failed)
 		series.Count(work.Failed, more.Failed)

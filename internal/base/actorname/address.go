@@ -24,7 +24,7 @@ func Parse(address string) (kind, key string, ok bool) {
 }
 
 // OfEntity returns the name of an entity: its address or, if that is too long, its beginning and a hash. No address
-// contains "%%". Nodes of all releases must compute the same name, so this function and escapeAll never change.
+// contains "%%". Stored runs and reminders have these names, so this function and escapeAll never change.
 func OfEntity(kind, key string) string {
 	address := Address(kind, key)
 	if len(address) <= identity.MaxName {

@@ -12,6 +12,8 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
+
+	"github.com/tandem-actors/tandem/internal/stored"
 )
 
 // The formats of a job. They are stored, and are a part of the HTTP API and of the protocol of workers.
@@ -19,17 +21,10 @@ const (
 	FormatPlain = "plain"         // Plain JSON, or bytes.
 	FormatGo    = "go"            // The same, but the argument is from Go, so null may be an empty collection.
 	FormatTags  = "tandem-values" // JSON with tags, which may be packed.
-
-	// FormatGoDurations is FormatGo for an argument whose integers are all a time.Duration, and so in nanoseconds.
-	// Without it, Python reads seconds. Only stored runs and schedules have it.
-	FormatGoDurations = "go-durations"
 )
 
 // IsFromGo reports whether format is that of an argument from Go.
-func IsFromGo(format string) bool {
-	hasDurations := format == FormatGoDurations || format == formatGoMixed || hasPlaces(format)
-	return format == FormatGo || hasDurations
-}
+func IsFromGo(format string) bool { return format == FormatGo || stored.HasDurations(format) }
 
 const (
 	// Magic begins a packed value.

@@ -107,7 +107,7 @@ func checkCordon(m *machines.Cordoned, verb string) error {
 	const saved = "the %s of %s is saved, but "
 	switch {
 	case len(m.Unconfirmed) > 0 && m.Cordon != nil:
-		const hint = "a program of your own cannot obey; update it, or stop it with: tandem drain NAME"
+		const hint = "see: tandem machines; or stop that node with: tandem drain NAME"
 		return cli.Errorf(cli.Unreachable, hint, saved+"its node %s has not confirmed it, and may take work", verb, m.Name, m.Unconfirmed[0].Name)
 	case len(m.Unconfirmed) > 0, m.State == machines.Unknown:
 		return cli.Errorf(cli.Unreachable, "the servers keep telling it; see: tandem machines", saved+"the machine has not confirmed it", verb, m.Name)

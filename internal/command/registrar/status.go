@@ -153,11 +153,11 @@ func (s *registrarHealth) describe(status httpapi.Status, reach httpapi.Reach, q
 	s.Nodes = status.Nodes
 	s.Actors = status.Actors
 	s.CertificateExpires = status.CertificateExpires
-	problems := slices.Concat(reach.Problems, faults(status), finding.Texts(queued.faults()))
-	s.Reason = strings.Join(problems, "; ")
+	s.found = faultsFirst(slices.Concat(reach.Findings, status.Findings, queued.faults(), queued.warnings()))
+	faults := slices.DeleteFunc(slices.Clone(s.found), func(f finding.Finding) bool { return f.IsWarning })
+	s.Reason = strings.Join(finding.Texts(faults), "; ")
 	s.Healthy = s.Reason == ""
 	s.Warnings = slices.Concat(status.Warnings, finding.Texts(queued.warnings()))
-	s.found = faultsFirst(slices.Concat(reach.Findings, status.Findings, queued.faults(), queued.warnings()))
 }
 
 // findings returns the faults and then the warnings, or "".
@@ -286,7 +286,6 @@ func (a *asker) checkOne(ctx context.Context, addr string, list *checklist) (s r
 	reach, err := c.Reach(timed)
 	if err != nil {
 		reach.Findings = finding.Of(fmt.Errorf("it did not finish trying the ports of the others, which takes 4 seconds if one is closed: %w", err))
-		reach.Problems = finding.Texts(reach.Findings)
 	}
 	wg.Wait()
 	s.describe(status, reach, queued)
@@ -309,16 +308,6 @@ func (s *registrarHealth) askThrough(ctx context.Context, c *httpapi.Client) boo
 		s.Reason, s.isUnchecked = refusal.Detail, refusal.Status == http.StatusNotFound
 	}
 	return !s.isUnchecked
-}
-
-// faults returns the problems in the status of a registrar, without those that it lists as warnings.
-func faults(s httpapi.Status) []string {
-	state := cmp.Or(s.Degraded, s.NotReady, s.BusError)
-	if err := s.CheckMembers(); err != nil && state == "" {
-		state = err.Error()
-	}
-	problems := []string{state, s.StateError, s.History.Error, s.Clock.Problem, s.VotersError, s.TokensError, s.CertificateError}
-	return slices.DeleteFunc(problems, func(p string) bool { return p == "" || slices.Contains(s.Warnings, p) })
 }
 
 // numHealthy returns the number of healthy registrars.

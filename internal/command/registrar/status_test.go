@@ -16,11 +16,12 @@ import (
 	"github.com/tandem-actors/tandem/discovery"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
+	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-func TestCheckAndStatus_showEveryProblem(t *testing.T) {
+func TestStatus_showsEveryProblem(t *testing.T) {
 	t.Parallel()
 	const text = "this is wrong"
 	for name, s := range map[string]httpapi.Status{
@@ -28,12 +29,19 @@ func TestCheckAndStatus_showEveryProblem(t *testing.T) {
 		"clocks":  {Clock: httpapi.ClockStatus{Compared: 2, Problem: text}},
 		"voters":  {VotersError: text},
 	} {
-		if got := faults(s); !slices.Equal(got, []string{text}) {
-			t.Errorf("%s: check reports %q", name, got)
-		}
 		if got := fmt.Sprint(status(s).Table().Rows); !strings.Contains(got, name+" "+text) {
 			t.Errorf("%s: status shows %s", name, got)
 		}
+	}
+}
+
+func TestCheck_failsForEachFindingButAWarning(t *testing.T) {
+	t.Parallel()
+	found := []finding.Finding{{Text: "a"}, {Text: "only a warning", IsWarning: true}, {Text: "b"}}
+	var got registrarHealth
+	got.describe(httpapi.Status{Findings: found}, httpapi.Reach{Findings: []finding.Finding{{Text: "port"}}}, queueState{})
+	if got.Healthy || got.Reason != "port; a; b" {
+		t.Errorf("check reports %q", got.Reason)
 	}
 }
 

@@ -155,7 +155,7 @@ func (c viaGateway) checkRun(ctx context.Context, e *execution) error {
 	if mayBeOfEarlierCommand || e.runMatchesRequest() {
 		return nil
 	}
-	const hint = "upgrade the gateway, and let proxies pass on all headers that begin with X-Tandem"
+	const hint = "let proxies pass on all headers that begin with X-Tandem"
 	why := errors.New("the run was canceled, because the gateway has ignored its priority, group, label, batch or another option")
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), answerTimeout)
 	defer stop()

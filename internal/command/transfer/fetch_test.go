@@ -91,7 +91,7 @@ func run(t *testing.T, l *FetchLog, id byte, flags, script string) *job {
 		t.Fatal(err)
 	}
 	defer scratch.Close()
-	unpacked, err := archive.Unpack(t.Context(), scratch, &sent, 0)
+	unpacked, err := archive.Unpack(t.Context(), scratch, &sent, 0, func(e *archive.Entry, write func(*archive.Entry) error) error { return write(e) })
 	cases.Shell(t, scratch.Name(), "sleep 0.02; "+script) // The times of files advance in steps of some milliseconds.
 	w := archive.NewWriter(&j.results)
 	if err = errors.Join(err, w.AddMatches(t.Context(), scratch, j.plan.patterns, unpacked), w.Close()); err != nil {

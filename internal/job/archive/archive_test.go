@@ -74,7 +74,7 @@ func names(t *testing.T, dir string) string {
 
 func unpack(t *testing.T, dir string, r io.Reader, maxSize int64) error {
 	t.Helper()
-	_, err := Unpack(t.Context(), rootOf(t, dir), r, maxSize)
+	_, err := Unpack(t.Context(), rootOf(t, dir), r, maxSize, writeAll)
 	return err
 }
 
@@ -280,7 +280,7 @@ func TestAddMatches_sendsContentInsteadOfALinkWhoseTargetStaysBehind(t *testing.
 		{"printf A >links/l", "links", "links links/l->../sent/file"},
 	} {
 		dir := t.TempDir()
-		sent, err := Unpack(t.Context(), rootOf(t, dir), forged("sent/", "sent/file", "links/l -> ../sent/file"), 0)
+		sent, err := Unpack(t.Context(), rootOf(t, dir), forged("sent/", "sent/file", "links/l -> ../sent/file"), 0, writeAll)
 		job := exec.Command("sh", "-ec", tt.job)
 		job.Dir = dir
 		if errors.Join(err, job.Run()) != nil {
@@ -327,7 +327,7 @@ func TestUnpack_stopsAtACancel(t *testing.T) {
 	for name, data := range archives {
 		ctx, cancel := context.WithCancel(t.Context())
 		to := t.TempDir()
-		_, err := Unpack(ctx, rootOf(t, to), onRead{bytes.NewReader(data), cancel}, 0)
+		_, err := Unpack(ctx, rootOf(t, to), onRead{bytes.NewReader(data), cancel}, 0, writeAll)
 		cancel()
 		if !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: %v", name, err)
@@ -385,3 +385,6 @@ func FuzzUnpack(f *testing.F) {
 		})
 	})
 }
+
+// writeAll is a gate that lets each entry pass.
+func writeAll(e *Entry, write func(*Entry) error) error { return write(e) }

@@ -10,19 +10,13 @@ import (
 	"path"
 )
 
-// Unpack reads one archive from r into root, as [Read] does. It is for a directory that is discarded after an error,
-// because the last file may then be incomplete.
-func Unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize int64) (Unpacked, error) {
-	return UnpackThrough(ctx, root, r, maxSize, func(e *Entry, write func(*Entry) error) error { return write(e) })
-}
-
 // A Gate gets each entry of an archive. It calls write to unpack it. An error ends the unpacking.
 type Gate func(e *Entry, write func(*Entry) error) error
 
-// UnpackThrough unpacks one archive from r into root, and lets gate write, skip or refuse each entry. A file or link
+// Unpack unpacks one archive from r into root, and lets gate write, skip or refuse each entry. A file or link
 // replaces an earlier one of the same name. After an error, the last file may be incomplete. maxSize limits the total
 // size, unless it is 0. The result has a fingerprint of each entry, to detect later changes.
-func UnpackThrough(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate Gate) (Unpacked, error) {
+func Unpack(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate Gate) (Unpacked, error) {
 	t, all := NewTree(root), make(Unpacked)
 	defer t.Close()
 	write := func(e *Entry) error {

@@ -4,7 +4,6 @@ package pool
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"syscall"
@@ -79,26 +78,15 @@ func TestBacklog_sharesAnItem(t *testing.T) {
 		run("true")
 	}
 	c.await("all jobs share one item", func() bool { return p.Stats().Queued == waiting && p.queued() == 1 })
-	to, err := c.client.Find(t.Context(), "crowd")
-	if err != nil {
-		t.Fatal(err)
-	}
-	manager := c.client.Internal(door.Key{}).As(t.Context(), "manager", identity.New())
-	type waiter = cluster.Parent[cluster.None, spread.Turn, cluster.None]
-	if _, err := queueTask.Open(manager, to, cluster.None{}, func(ctx context.Context, l *waiter, first spread.Turn) error {
-		c.stop()
-		if first.Invited {
-			return errors.New("the caller was invited while the worker was busy")
+	wg.Go(func() {
+		r, err := p.Reserve(t.Context(), "manager")
+		if err != nil {
+			t.Error(err)
+			return
 		}
-		for turn, err := range l.All(ctx) {
-			if err != nil || turn.Invited {
-				return err
-			}
-		}
-		return errors.New("the caller was not invited")
-	}); err != nil {
-		t.Error(err)
-	}
+		r.Release()
+	})
+	c.await("the manager has an item of its own", func() bool { return p.queued() == 2 })
 }
 
 // A pool gives back a job that is revoked, but only to its owner, and only if it has not begun.

@@ -156,7 +156,7 @@ func TestPool_givesAWorkerTimeForItsTeardown(t *testing.T) {
 			var err error
 			switch name {
 			case "reloaded":
-				_, err = s.pool.Reload(s.ctx(), cfg)
+				_, err = s.pool.Reload(s.ctx(), cfg, nil)
 			case "closed":
 				err = s.pool.Close(s.ctx())
 			}

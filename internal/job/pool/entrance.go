@@ -65,7 +65,7 @@ func (p *Pool) currentEntrance() *Entrance {
 }
 
 // Endpoints returns the endpoints of the pool's actor, for [cluster.Node.Spawn]: those that run jobs, the list of tools
-// of an MCP server, and the two at which callers with many jobs or with one wait for a worker. After Close they fail
+// of an MCP server, and the one at which callers wait for a worker. After Close they fail
 // with [cluster.ErrClosed].
 func (p *Pool) Endpoints() []cluster.Endpoint {
 	e := p.currentEntrance()
@@ -73,7 +73,7 @@ func (p *Pool) Endpoints() []cluster.Endpoint {
 	if e.isMCP {
 		all = append(all, Tools.Serve(p.listTools))
 	}
-	return append(all, backlogTask.Serve(e.serveBacklog), queueTask.Serve(e.serveQueue))
+	return append(all, backlogTask.Serve(e.serveBacklog))
 }
 
 // jobEndpoints returns the endpoints that run jobs. A plain program (Lines) also gets the variants for tandem exec,

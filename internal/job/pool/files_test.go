@@ -190,7 +190,7 @@ func TestFiles_manyAreRemovedBeforeThePoolCloses(t *testing.T) {
 	s := open(t, Config{Accept: everything}.asShell())
 	s.pool.mu.Lock()
 	s.pool.storage.unpack = func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate archive.Gate) (archive.Unpacked, error) {
-		all, err := archive.UnpackThrough(ctx, root, r, maxSize, gate)
+		all, err := archive.Unpack(ctx, root, r, maxSize, gate)
 		for i := uint64(0); err == nil && i < manyFiles; i++ {
 			all[i] = struct{}{}
 		}

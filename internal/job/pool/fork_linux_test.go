@@ -312,10 +312,10 @@ func TestFork_reloadImportsAgain(t *testing.T) {
 	t.Parallel()
 	s := open(t, forked(t, "VERSION = 1"))
 	f := s.family()
-	if _, err := s.pool.Reload(s.ctx(), forked(t, "1/0")); err == nil || !strings.Contains(err.Error(), "ZeroDivisionError") || dead(f.parent) {
+	if _, err := s.pool.Reload(s.ctx(), forked(t, "1/0"), nil); err == nil || !strings.Contains(err.Error(), "ZeroDivisionError") || dead(f.parent) {
 		t.Errorf("a reload of broken code: %v, and dead(parent) = %v", err, dead(f.parent))
 	}
-	if _, err := s.pool.Reload(s.ctx(), forked(t, "VERSION = 2")); err != nil || s.eval("VERSION") != "2" {
+	if _, err := s.pool.Reload(s.ctx(), forked(t, "VERSION = 2"), nil); err != nil || s.eval("VERSION") != "2" {
 		t.Errorf("reload: %v", err)
 	}
 	f.finish(t)
@@ -334,7 +334,7 @@ func TestFork_cleansUpTheImportAfterItsLastWorker(t *testing.T) {
 	dir := s.eval("os.path.basename(D.name)")
 	s.eval(`atexit.register(os.mkdir, "own")`)
 	first, last := s.family(), s.family()
-	if _, err := s.pool.Reload(s.ctx(), forked(t, "")); err != nil {
+	if _, err := s.pool.Reload(s.ctx(), forked(t, ""), nil); err != nil {
 		t.Fatal(err)
 	}
 	first.finish(t)

@@ -46,13 +46,6 @@ func TestAllow_refusesOtherOwnersAtEveryEndpoint(t *testing.T) {
 			_, err := jobs.ExecOf("run").Open(ctx, p, jobs.ExecArgs{Args: [][]byte{[]byte("true")}}, func(context.Context, *cluster.Parent[[]byte, jobs.Output, jobs.Exit], cluster.None) error { return nil })
 			return err
 		}},
-		"queue": {programs, func(ctx context.Context, p *cluster.Portal) error {
-			const queue = cluster.Task[cluster.None, spread.Turn, cluster.None, spread.Turn, cluster.None](spread.Endpoint)
-			_, err := queue.Open(ctx, p, cluster.None{}, func(context.Context, *cluster.Parent[cluster.None, spread.Turn, cluster.None], spread.Turn) error {
-				return nil
-			})
-			return err
-		}},
 		"backlog": {programs, func(ctx context.Context, p *cluster.Portal) error {
 			_, err := backlogTask.Open(ctx, p, spread.Demand{}, func(context.Context, *cluster.Parent[spread.Demand, spread.Status, cluster.None], spread.Status) error {
 				return nil

@@ -78,7 +78,7 @@ func newPool(s *settings, group *process.Group, log *slog.Logger) *Pool {
 	p := &Pool{
 		log: cmp.Or(log, slog.New(slog.DiscardHandler)), group: group, closing: make(chan struct{}),
 		scheduler: scheduler.New(), workers: map[uint64]*proc{}, jobs: map[uint64]*job{},
-		storage: storage{unpack: archive.UnpackThrough, probe: probeDisk},
+		storage: storage{unpack: archive.Unpack, probe: probeDisk},
 	}
 	p.cfg.Store(s)
 	return p

@@ -11,11 +11,8 @@ import (
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
-// These are the endpoints at which callers join the queue, see package spread.
-const (
-	backlogTask = cluster.Task[spread.Demand, spread.Status, spread.Demand, spread.Status, cluster.None](spread.BacklogEndpoint)
-	queueTask   = cluster.Task[cluster.None, spread.Turn, cluster.None, spread.Turn, cluster.None](spread.Endpoint)
-)
+// backlogTask is the endpoint at which callers join the queue, see package spread.
+const backlogTask = cluster.Task[spread.Demand, spread.Status, spread.Demand, spread.Status, cluster.None](spread.BacklogEndpoint)
 
 // keepCaller admits a caller that waits for a worker before it sends a job. It creates a placeholder job, which serve
 // puts into the queue, and removes it when serve returns. If the pool ended the wait, for example because it is full or
@@ -149,7 +146,10 @@ func (e *Entrance) sendStatuses(j *job, send func(context.Context, spread.Status
 // pool asks for them. ok is false if j has left the queue. If the pool is full or draining, the status carries the
 // error for the refused jobs. The pool's mu is held.
 func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
-	j.takeSignal() // The status has all that was signaled so far.
+	select {
+	case <-j.notify: // The status has all that was signaled so far.
+	default:
+	}
 	s, ok = e.pool.scheduler.Status(time.Now(), j.id)
 	var refusal error
 	switch {
@@ -168,52 +168,11 @@ func (e *Entrance) status(j *job) (s spread.Status, ok bool) {
 	return s, ok
 }
 
-// serveQueue serves a caller that waits for a worker. It replies at once, and again with an invitation when a worker is
-// free, unless the first reply already had that. It returns when the caller leaves.
-func (e *Entrance) serveQueue(ctx context.Context, c *cluster.Child[spread.Turn, cluster.None, spread.Turn], _ cluster.None) (cluster.None, error) {
-	p := e.pool
-	// j holds the caller's place in the queue, and is signaled when a worker is free for it.
-	return e.keepCaller(ctx, func(j *job, wg *sync.WaitGroup) (err error) {
-		p.mu.Lock()
-		p.joinQueue(j, scheduler.Input{Caller: spread.Caller{ID: c.Peer().UUID}})
-		hasEnded := p.jobs[j.id] == nil
-		reply := spread.Turn{Invited: j.takeSignal()}
-		p.mu.Unlock()
-		if hasEnded { // The pool is full, or closed.
-			return nil
-		}
-		if err = c.Started(ctx, reply); err == nil && !reply.Invited {
-			wg.Go(func() {
-				select {
-				case <-j.notify:
-					reply.Invited = true
-					_ = c.Send(j.activeCtx, reply) // It fails only if the caller has left.
-				case <-j.activeCtx.Done():
-				}
-			})
-		}
-		for range c.All(j.activeCtx) { // It ends when the caller leaves.
-		}
-		return err
-	})
-}
-
 // signal wakes the goroutine that serves the waiting caller j, because the caller may now send a job, or must be told
 // of another change in the queue. It does not block.
 func (j *job) signal() {
 	select {
 	case j.notify <- struct{}{}:
 	default: // A signal is pending.
-	}
-}
-
-// takeSignal takes the pending signal of the waiting caller j, and reports whether there was one. A signal says that
-// the caller may send a job, or must be told of another change in the queue.
-func (j *job) takeSignal() bool {
-	select {
-	case <-j.notify:
-		return true
-	default:
-		return false
 	}
 }

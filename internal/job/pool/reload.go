@@ -87,21 +87,6 @@ func (s *settings) workerCommand(slot int, more ...string) process.Command {
 	return c
 }
 
-// Reload replaces all workers by ones with the settings cfg. It returns when the first new worker is ready. From
-// then on, new workers get all jobs that have not begun, and each old worker stops when its jobs have ended.
-//
-// If slots have variables, an old and a new worker never share one. So the first new worker waits for the jobs of
-// one old worker, unless a slot is vacant.
-//
-// If cfg is wrong, no new worker can start, or ctx is done first, Reload returns an error, and the pool goes on with
-// its old settings. The pool keeps its MeterProvider in any case. Reload fails while another one is in progress.
-//
-// An actor cannot change its endpoints. If the new settings need that, old is not nil. The caller then spawns a new
-// actor with [Pool.Endpoints], calls old.Drain, and cancels the old actor.
-func (p *Pool) Reload(ctx context.Context, cfg Config) (old *Entrance, err error) {
-	return p.ReloadAt(ctx, cfg, nil)
-}
-
 // Code describes the code of the workers: its hash, which is empty unless all have declared the same one, how many
 // reloads have succeeded, and whether another is in progress.
 func (p *Pool) Code() (hash string, reloads int, isReloading bool) {
@@ -128,10 +113,20 @@ type Barrier struct {
 	Open   <-chan struct{} // Closed when the change may happen.
 }
 
-// ReloadAt replaces the pool's settings and workers, but only once the barrier b opens, so that several pools can
-// change together. b may be nil. To drop the new settings instead, cancel ctx. An actor cannot change its endpoints. So
-// if cfg changes them, the caller must start a new actor, and drain the previous endpoints, old. Otherwise old is nil.
-func (p *Pool) ReloadAt(ctx context.Context, cfg Config, b *Barrier) (old *Entrance, err error) {
+// Reload replaces all workers by ones with the settings cfg. It returns when the first new worker is ready. From
+// then on, new workers get all jobs that have not begun, and each old worker stops when its jobs have ended.
+//
+// If slots have variables, an old and a new worker never share one. So the first new worker waits for the jobs of
+// one old worker, unless a slot is vacant.
+//
+// If cfg is wrong, no new worker can start, or ctx is done first, Reload returns an error, and the pool goes on with
+// its old settings. The pool keeps its MeterProvider in any case. Reload fails while another one is in progress.
+//
+// An actor cannot change its endpoints. If the new settings need that, old is not nil. The caller then spawns a new
+// actor with [Pool.Endpoints], calls old.Drain, and cancels the old actor.
+//
+// If b is not nil, the change waits until that opens.
+func (p *Pool) Reload(ctx context.Context, cfg Config, b *Barrier) (old *Entrance, err error) {
 	s, err := newSettings(cfg)
 	if err != nil {
 		return nil, err

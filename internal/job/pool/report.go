@@ -36,7 +36,7 @@ func (p *Pool) ReportAs(actor identity.ActorID, n *cluster.Node) {
 func (s Stats) report(actor identity.ActorID, concurrency int) journal.Pool {
 	return journal.Pool{
 		Actor: actor, Workers: s.Workers, Busy: s.Busy, Idle: s.Idle, Starting: s.Starting, Ending: s.Dying,
-		Waiting: s.Queued, Share: float64(s.Queued), Running: s.Running, Concurrency: concurrency,
+		Waiting: s.Queued, Share: s.Queued, Running: s.Running, Concurrency: concurrency,
 		Failed: s.Failed, Down: s.Down, Reason: s.NoStorage,
 	}
 }

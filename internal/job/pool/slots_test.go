@@ -215,7 +215,7 @@ func TestReload_oldWorkersFinishAndWaitingJobsStay(t *testing.T) {
 			}()
 			s.await("a job waits", func() bool { return s.pool.Stats().Queued == 1 })
 			go func() {
-				_, err := s.pool.Reload(t.Context(), cfg.withVersion("2"))
+				_, err := s.pool.Reload(t.Context(), cfg.withVersion("2"), nil)
 				reloaded <- err
 			}()
 			if slots != nil { // The new worker needs the device of the old one.
@@ -229,7 +229,7 @@ func TestReload_oldWorkersFinishAndWaitingJobsStay(t *testing.T) {
 				running.finish(t)
 			}
 			s.await("the old worker is gone", func() bool { return dead(running.first) })
-			if _, err := s.pool.Reload(s.ctx(), cfg.withVersion("broken")); err == nil || !strings.Contains(err.Error(), "no module named torch") {
+			if _, err := s.pool.Reload(s.ctx(), cfg.withVersion("broken"), nil); err == nil || !strings.Contains(err.Error(), "no module named torch") {
 				t.Errorf("Reload of a broken program = %v", err)
 			}
 			if r := s.about(); r.Version != "2" {
@@ -245,7 +245,7 @@ func TestReload_newEndpointsNeedANewActor(t *testing.T) {
 	cfg := model(t, Config{Workers: 1})
 	s := open(t, cfg)
 	running := s.begin("hold", "")
-	old, err := s.pool.Reload(s.ctx(), cfg.withVersion("extra"))
+	old, err := s.pool.Reload(s.ctx(), cfg.withVersion("extra"), nil)
 	if old == nil || err != nil {
 		t.Fatalf("Reload = %v, %v", old, err)
 	}
@@ -268,7 +268,7 @@ func TestReload_newEndpointsNeedANewActor(t *testing.T) {
 	if err := old.Drain(s.ctx()); err != nil {
 		t.Error(err)
 	}
-	if _, err := s.pool.Reload(s.ctx(), Config{}.asShell()); !errors.Is(err, ErrProtocolChanged) {
+	if _, err := s.pool.Reload(s.ctx(), Config{}.asShell(), nil); !errors.Is(err, ErrProtocolChanged) {
 		t.Errorf("Reload with another protocol = %v", err)
 	}
 }

@@ -42,8 +42,8 @@ func (e *storageError) why() string {
 	return e.cause.Error()
 }
 
-// Unwrap returns [cluster.ErrBusy] if the disk failed before the caller sent any input (isEarly). Callers of all
-// releases then try another pool. Otherwise it returns nil, because the job has already consumed input.
+// Unwrap returns [cluster.ErrBusy] if the disk failed before the caller sent any input (isEarly). Callers
+// then try another pool. Otherwise it returns nil, because the job has already consumed input.
 func (e *storageError) Unwrap() error {
 	if e.isEarly {
 		return cluster.ErrBusy

@@ -32,7 +32,7 @@ func (s *fixture) failWith(errno func() syscall.Errno) {
 	defer s.pool.mu.Unlock()
 	s.pool.storage.probe = fault
 	s.pool.storage.unpack = func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate archive.Gate) (archive.Unpacked, error) {
-		all, err := archive.UnpackThrough(ctx, root, r, maxSize, gate)
+		all, err := archive.Unpack(ctx, root, r, maxSize, gate)
 		return all, errors.Join(err, fault())
 	}
 }
@@ -110,7 +110,7 @@ func TestUsage_blamesOtherJobsOnlyIfTheFilesWouldFitAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := storage{unpack: func(ctx context.Context, root *os.Root, r io.Reader, maxSize int64, gate archive.Gate) (archive.Unpacked, error) {
-			return archive.UnpackThrough(ctx, root, r, maxSize, func(e *archive.Entry, _ func(*archive.Entry) error) error {
+			return archive.Unpack(ctx, root, r, maxSize, func(e *archive.Entry, _ func(*archive.Entry) error) error {
 				return gate(e, func(*archive.Entry) error { return syscall.ENOSPC })
 			})
 		}}

@@ -42,12 +42,11 @@ type Tracker struct {
 	caller  sender
 	attempt Attempt
 
-	mu       sync.Mutex      // Guards what follows.
-	ctx      context.Context // That of the job; nil until it has arrived.
-	began    time.Time
-	progress *journal.Progress
-	facts    attempt.Facts
-	snoozes  bool // The job wants to run again after facts.RetryIn, without a retry.
+	mu      sync.Mutex      // Guards what follows.
+	ctx     context.Context // That of the job; nil until it has arrived.
+	began   time.Time
+	facts   attempt.Facts
+	snoozes bool // The job wants to run again after facts.RetryIn, without a retry.
 
 	isFinishing bool
 	ownEnd      *OwnEnd
@@ -64,17 +63,6 @@ func (p *Pool) Track(name string, id identity.UUID, a Attempt) *Tracker {
 	t := &Tracker{pool: p, caller: sender{jobs.Owner(name), id}, attempt: a}
 	p.trackers.Store(t.caller, t)
 	return t
-}
-
-// Progress returns the job's latest progress report, or nil if there is none or t is nil. The caller must not change
-// it.
-func (t *Tracker) Progress() *journal.Progress {
-	if t == nil {
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.progress
 }
 
 // Began returns when a worker took the job. It is zero if none has, or if t is nil.
@@ -174,18 +162,10 @@ func ParseProgress(f *worker.Frame) (p worker.Progress, err error) {
 // Limit (runs): Characters in the text of a job's progress: {}. The rest is cut off.
 const maxProgressText = 200
 
-// setProgress keeps p as the job's latest progress report, with its text shortened, and passes it to OnProgress. t is
-// nil for an ordinary call, whose progress is dropped.
+// setProgress passes p to OnProgress, with its text shortened. t is nil for an ordinary call, whose progress is dropped.
 func (t *Tracker) setProgress(p worker.Progress) {
-	if t == nil {
-		return
-	}
-	latest := ProgressOf(p)
-	t.mu.Lock()
-	t.progress = &latest
-	t.mu.Unlock()
-	if t.attempt.OnProgress != nil {
-		t.attempt.OnProgress(latest)
+	if t != nil && t.attempt.OnProgress != nil {
+		t.attempt.OnProgress(ProgressOf(p))
 	}
 }
 

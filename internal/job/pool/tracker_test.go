@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -111,17 +112,28 @@ func eachWorker(t *testing.T, inGo, inPython, inNodeJS string, test func(*testin
 }
 
 // track returns the ctx for the second attempt of a run that has waited for a canceled one.
-func (s *fixture) track(reason string) (context.Context, *Tracker) {
+func (s *fixture) track(reason string) (context.Context, *listener) {
 	id := identity.New()
 	tracker := s.pool.Track("ann", id, Attempt{Number: 2, Retries: 3, Tick: time.Unix(1e9, 0), After: worker.After{ID: "x", State: "canceled", Reason: reason}})
 	s.Cleanup(tracker.Close)
-	return s.near.Internal(door.Key{}).As(s.ctx(), "ann", id), tracker
+	return s.near.Internal(door.Key{}).As(s.ctx(), "ann", id), listenTo(tracker)
+}
+
+// A listener is a tracker with the latest progress that it has passed on.
+type listener struct {
+	*Tracker
+	progress atomic.Pointer[journal.Progress]
+}
+
+func listenTo(t *Tracker) *listener {
+	l := &listener{Tracker: t}
+	t.attempt.OnProgress = func(p journal.Progress) { l.progress.Store(&p) }
+	return l
 }
 
 // reported returns the progress and the hint of t as text.
-func reported(t *Tracker) string {
-	f := t.Facts()
-	p := t.Progress()
+func reported(t *listener) string {
+	f, p := t.Facts(), t.progress.Load()
 	if p == nil {
 		p = new(journal.Progress)
 	}
@@ -321,9 +333,10 @@ func TestReportReader_findsReportsInAnyChunks(t *testing.T) {
 		"M: progress 7 " + strings.Repeat("x", 2*maxReport) + "\nM: retry 2s\n":     "7/0 " + strings.Repeat("x", maxProgressText) + " false 2s",
 	} {
 		for _, from := range []io.Reader{strings.NewReader(output), iotest.OneByteReader(strings.NewReader(output))} {
-			r := &reportReader{from: from, mark: []byte("M: "), tracker: new(Tracker)}
-			if passed, _ := io.ReadAll(r); string(passed) != output || reported(r.tracker) != want {
-				t.Errorf("%.80q has reported %q, want %q", output, reported(r.tracker), want)
+			heard := listenTo(new(Tracker))
+			r := &reportReader{from: from, mark: []byte("M: "), tracker: heard.Tracker}
+			if passed, _ := io.ReadAll(r); string(passed) != output || reported(heard) != want {
+				t.Errorf("%.80q has reported %q, want %q", output, reported(heard), want)
 			}
 		}
 	}

@@ -158,7 +158,7 @@ func (k *Keyed) describeWork(withJobs bool) (sum work.Pool) {
 	defer k.mu.Unlock()
 	for key := range k.keys {
 		w := key.pool.describeWork(withJobs)
-		sum.Waiting += w.Waiting + float64(key.mailbox.Waiting())
+		sum.Waiting += w.Waiting + key.mailbox.Waiting()
 		sum.Waits, sum.Jobs = append(sum.Waits, w.Waits...), append(sum.Jobs, w.Jobs...)
 		if since := key.mailbox.WaitingSince(); !since.IsZero() {
 			sum.Waits = append(sum.Waits, work.Wait{Age: time.Since(since)})

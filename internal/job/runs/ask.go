@@ -30,17 +30,13 @@ type Topic struct {
 // reconnectWait is how long a question waits for a node that has no connection.
 const reconnectWait = 2 * time.Second
 
-// errUnserved says that no registrar listens to a topic. A question that is only slow or lost has another error.
-var errUnserved = fmt.Errorf("%w: no registrar listens", cluster.ErrUnreachable)
-
 // Subject returns where registrars get the questions about t.
 func (t Topic) Subject(realm string) string {
 	return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) + "api." + t.Name
 }
 
 // Ask sends a question to any registrar over the bus of q, and decodes the reply into answer. It retries for a moment,
-// because the node may be reconnecting. If no registrar answers in time, the error matches [cluster.ErrUnreachable]. If
-// none even listens to t, it also matches errUnserved, so that callers can do without the service.
+// because the node may be reconnecting. If no registrar answers in time, the error matches [cluster.ErrUnreachable].
 func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) error {
 	limited, stop := lag.WithTimeout(ctx, t.Timeout)
 	defer stop()
@@ -57,11 +53,9 @@ func (t Topic) Ask(ctx context.Context, q *queue.Client, question, answer any) e
 		text := fmt.Sprintf("no registrar answers a question about %s: %v", t.Name, err)
 		// The time for retries counts from the first failure.
 		giveUp = cmp.Or(giveUp, time.Now().Add(reconnectWait))
-		switch {
-		case errors.Is(err, cluster.ErrUnreachable): // No registrar listens, so waiting for a connection does not help.
-			return cmp.Or[error](context.Cause(ctx), &refusalError{text, errUnserved})
-		// Give up if the bus is closed or the time is up. Otherwise the last term pauses before the next try.
-		case errors.Is(err, cluster.ErrClosed), time.Now().After(giveUp), sleep.For(limited, findPause) != nil:
+		// If no registrar listens, waiting for a connection does not help.
+		isHopeless := errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, cluster.ErrClosed)
+		if isHopeless || time.Now().After(giveUp) || sleep.For(limited, findPause) != nil {
 			return cmp.Or[error](context.Cause(ctx), &refusalError{text, cluster.ErrUnreachable})
 		}
 	}

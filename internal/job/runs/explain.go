@@ -32,5 +32,5 @@ func (c Client) Explain(ctx context.Context, id string) (*journal.Explanation, e
 		// Search all work. If several owners use the id, the caller's own work wins.
 		return c.explainOwnFirst(ctx, id)
 	}
-	return c.Node.Internal(door.Key{}).Journal().ExplainFor(ctx, id, c.Owner)
+	return c.Node.Internal(door.Key{}).Journal().Explain(ctx, id, c.Owner)
 }

@@ -3,7 +3,6 @@ package runs
 import (
 	"context"
 
-	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/stored/formats"
 )
@@ -19,10 +18,4 @@ func (c Client) FormatOf(ctx context.Context, run journal.Run) (string, error) {
 		return "", err
 	}
 	return formats.OfRecord(&record), nil
-}
-
-// MayBeTagged reports whether the record of a run, which may be nil, fails to rule out that its values have tags.
-func MayBeTagged(record *journal.RunRecord) bool {
-	format := formats.OfRecord(record)
-	return format == "" || format == tagged.FormatTags
 }

@@ -21,6 +21,8 @@ func TestFormat_isInferredOnlyForEarlierReleases(t *testing.T) {
 		{"from Go", tagged.FormatGo, `5`, false, tagged.FormatGo},
 		{"private", tagged.FormatTags, marked, true, tagged.FormatTags},
 		{"earlier Python", "", marked, false, tagged.FormatTags},
+		{"earlier Python, reformatted", "", `{"$exact": 1, "a": 1}`, false, tagged.FormatTags},
+		{"earlier plain with such a text", "", `{"a":{"$exact":1},"b":"$exact"}`, false, tagged.FormatPlain},
 		{"earlier plain", "", `{"$tuple":[1]}`, false, tagged.FormatPlain},
 		{"earlier private", "", marked, true, ""},
 	} {

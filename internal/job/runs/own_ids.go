@@ -23,9 +23,6 @@ import (
 func (c Client) Owns(ctx context.Context, id, owner string) (bool, error) {
 	var a idAnswer
 	err := idTopic.Ask(ctx, c.queueClient(), idQuestion{ID: id, RunOwner: owner, BatchOwner: owner, Owns: true}, &a)
-	if errors.Is(err, errUnserved) { // A registrar in a Go program has no store to search.
-		return false, nil
-	}
 	// MayOwn says why a "no" may be wrong.
 	return a.IsOwn, cmp.Or(err, uncertain.Because(a.MayOwn))
 }
@@ -98,7 +95,7 @@ func (c Client) askID(ctx context.Context, q idQuestion) (a idAnswer, _ error) {
 // collide. If the answer is ambiguous or about another owner, and the caller c.Me has work with the id, that work is
 // explained instead.
 func (c Client) explainOwnFirst(ctx context.Context, id string) (*journal.Explanation, error) {
-	x, err := c.Node.Internal(door.Key{}).Journal().Explain(ctx, id)
+	x, err := c.Node.Internal(door.Key{}).Journal().Explain(ctx, id, "")
 	isForeign := err == nil && !journal.IsOwnedBy(x.Opener.Name, c.Me)
 	// ErrMisuse means that the id is malformed or has several matches.
 	isAmbiguous := errors.Is(err, cluster.ErrMisuse) && journal.IsID(id)
@@ -111,7 +108,7 @@ func (c Client) explainOwnFirst(ctx context.Context, id string) (*journal.Explan
 	if isOwn, _ := c.Owns(brief, id, c.Me); !isOwn {
 		return x, err
 	}
-	own, ownErr := c.Node.Internal(door.Key{}).Journal().ExplainFor(ctx, id, c.Me)
+	own, ownErr := c.Node.Internal(door.Key{}).Journal().Explain(ctx, id, c.Me)
 	// The caller's work may be a batch that has announced its size but has no runs yet, and so nothing to explain.
 	if errors.Is(ownErr, cluster.ErrNotFound) {
 		return x, err

@@ -36,8 +36,6 @@ const (
 	HasLog    = cluster.Func[identity.UUID, bool]("has-log")
 	HasRun    = cluster.Func[identity.UUID, bool]("has-run")      // Also one that its actor may still refuse.
 	StartOnce = cluster.Func[StartRequest, Started]("start-once") // It claims the key first.
-	// AttachLog is AttachRun with [View].Logs.
-	AttachLog = cluster.Task[Attachment, journal.Run, cluster.None, Update, cluster.None]("attach-log")
 	// CancelBatch reaches only the runs that the node has.
 	CancelBatch = cluster.Func[BatchCancellation, BatchCanceled](work.CancelBatchEndpoint)
 )
@@ -98,8 +96,8 @@ type View struct {
 	// has begun, or from that of After. Managers do not get it.
 	Attempt int `cbor:"-"`
 	// Logs adds what a function has printed, as frames of the kinds Stdout and Stderr. Its messages then have other
-	// numbers. Managers learn of it by the endpoint.
-	Logs bool `cbor:"-"`
+	// numbers.
+	Logs bool `cbor:",omitempty"`
 }
 
 // An Attachment asks for the output of a run.
@@ -196,7 +194,7 @@ func (b *BatchCancellation) forRegistrars() queue.Cancel {
 // A BatchCanceled is the answer to a BatchCancellation. It comes when the canceled runs have ended.
 type BatchCanceled struct {
 	Runs     int             // How many runs were canceled.
-	Queued   []identity.UUID `cbor:",omitempty"` // Those of them that came from the queue. A node that cannot prefetch omits them.
+	Queued   []identity.UUID `cbor:",omitempty"` // Those of them that came from the queue.
 	Unstored []journal.Run   `cbor:",omitempty"` // The ends that the node could not store.
 	Overdue  *OverdueError   `cbor:",omitempty"` // One of the runs that have not ended all the same.
 }

@@ -153,12 +153,7 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 		// The error stays in err, so that the stream closes normally.
 		return nil
 	}
-	endpoint := AttachRun
-	// The reader also wants what a function has printed.
-	if request.View.Logs {
-		endpoint = AttachLog
-	}
-	_, openErr := endpoint.Open(opening, manager, request, read)
+	_, openErr := AttachRun.Open(opening, manager, request, read)
 	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
 		return end, openErr
 	}

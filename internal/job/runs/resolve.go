@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -129,10 +128,6 @@ func (c Client) lookUp(ctx context.Context, o *Order) (a idAnswer) {
 	// RunOwner is set only for a short id, which must not match the runs of others.
 	q := idQuestion{ID: o.ID, RunOwner: c.queryFor(o.ID).By, BatchOwner: o.Owner}
 	a, err := c.askID(ctx, q)
-	if errors.Is(err, errUnserved) {
-		// A registrar in a Go program serves only lists, which cannot find a batch by its last digits.
-		a, err = q.answer(ctx, c.List, func(string, string) ([]identity.UUID, error) { return nil, errUnserved })
-	}
 	if err != nil {
 		return idAnswer{Uncertainty: unanswered, Why: err.Error()}
 	}

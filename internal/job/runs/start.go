@@ -91,15 +91,13 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	// WithLateMessages accepts an answer that arrives after ctx was canceled, so that a run that has started is still
 	// returned.
 	manager := s.Node.Internal(door.Key{}).Service(node, Service).WithLateMessages()
-	err = s.askManager(ctx, request, func(calling context.Context, request StartRequest) (err error) {
-		// With an idempotency key, the manager must claim the key first, which StartOnce does.
-		if spec.Key == (journal.Hash{}) {
-			started.Run, err = StartRun.Call(calling, manager, request)
-		} else {
-			started, err = StartOnce.Call(calling, manager, request)
-		}
-		return err
-	})
+	// With an idempotency key, the manager must claim the key first, which StartOnce does.
+	if spec.Key == (journal.Hash{}) {
+		started.Run, err = StartRun.Call(s.forManager(ctx, &spec), manager, request)
+	} else {
+		started, err = StartOnce.Call(s.forManager(ctx, &spec), manager, request)
+	}
+	err = queue.FromNode(err)
 	// If ctx was canceled and the node did not answer, leave the cancel with the registrars.
 	s.cancelUnanswered(ctx, node, me.UUID, err)
 	// The run may exist if the answer was lost, or if too few registrars confirmed it, which the state unknown says.
@@ -111,13 +109,11 @@ func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.P
 	return started, asRefusal(manager, err)
 }
 
-// askManager lets call send request to a manager.
-func (s Starter) askManager(ctx context.Context, request StartRequest, call func(context.Context, StartRequest) error) error {
+// forManager returns the ctx for a call that sends spec to a manager. Each call needs an id of its own, because that of ctx
+// is the run's.
+func (s Starter) forManager(ctx context.Context, spec *job.Spec) context.Context {
 	me, _ := cluster.Self(ctx)
-	ctx = work.WithFormat(ctx, request.Spec.Format)
-	// Each call needs an id of its own, because me.UUID is that of the run.
-	err := call(s.Node.Internal(door.Key{}).As(ctx, me.Name, identity.New()), request)
-	return queue.FromNode(err)
+	return s.Node.Internal(door.Key{}).As(work.WithFormat(ctx, spec.Format), me.Name, identity.New())
 }
 
 // asRefusal converts an error with which manager itself refused a start, so that callers can tell that nothing began,

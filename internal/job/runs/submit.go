@@ -158,10 +158,8 @@ func (s Starter) queueThroughNode(ctx context.Context, name string, spec job.Spe
 			return false
 		}
 		// WithLateMessages delivers the answer even if ctx is canceled just after the run was added.
-		err = s.askManager(ctx, request, func(calling context.Context, request StartRequest) (err error) {
-			run, err = QueueRun.Call(calling, manager.WithLateMessages(), request)
-			return err
-		})
+		run, err = QueueRun.Call(s.forManager(ctx, &request.Spec), manager.WithLateMessages(), request)
+		err = queue.FromNode(err)
 		// asRefusal converts the manager's own refusals, and leaves other errors, such as the actor's, unchanged.
 		switch own := asRefusal(manager, err); {
 		case errors.Is(own, ErrNoManager): // This is no refusal, since a manager on another node can check the run.

@@ -143,7 +143,7 @@ func (c Client) put(ctx context.Context, s *queue.Schedule, awaitsEndpoint bool)
 			s.Template.Checked, s.Template.GoActor = true, p.ID().UUID
 			break
 		}
-		s.Template.Checked = s.Template.Checked || awaitsEndpoint && endpoints.MayAwait(name, endpoint)
+		s.Template.Checked = s.Template.Checked || awaitsEndpoint && queue.MayAwait(name, endpoint, endpoints)
 	}
 	if s.Template.Checked {
 		return c.askOne(ctx, r)

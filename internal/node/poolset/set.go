@@ -367,7 +367,7 @@ func (s *Set) start(ctx context.Context, c *change, b *pool.Barrier) (err error)
 func (s *Set) roll(ctx context.Context, c *change, b *pool.Barrier) error {
 	p := c.old
 	err := s.launch(c.name, c.cfg, func(cfg pool.Config, _ *slog.Logger) error {
-		old, err := p.pool.ReloadAt(ctx, cfg, b)
+		old, err := p.pool.Reload(ctx, cfg, b)
 		if err == nil {
 			p.cfg, p.outdated = c.cfg, cmp.Or(p.outdated, old)
 		}

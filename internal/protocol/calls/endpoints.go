@@ -38,9 +38,9 @@ var ownEndpoints = [...]struct {
 	{"actor:send", Internal},
 	{"actor:topic", Internal | Quiet},
 	{"actor:describe", Internal | Quiet},
+	{"actor:endpoints", Internal | Quiet},
 	{"actor:slot", Internal | Quiet},
 	{"actor:handler", Internal | Quiet},
-	{spread.Endpoint, Internal | Quiet},
 	{spread.BacklogEndpoint, Internal | Quiet},
 	{serviceEndpoint, Internal | Quiet},
 }

@@ -7,7 +7,7 @@ func TestHas_theFlagsOfReleasedNames(t *testing.T) {
 	const both = Internal | Quiet
 	released := map[string]Flag{
 		"actor:wait": both, "actor:holder": both, "actor:topic": both, "actor:describe": both, "actor:slot": both,
-		"pool:line": both, "pool:backlog": both, "pool:watch": both, "actor:send": Internal,
+		"actor:endpoints": both, "pool:backlog": both, "pool:watch": both, "actor:send": Internal,
 		"pool:size": 0, "run": 0, "": 0,
 	}
 	for name, want := range released {

@@ -16,7 +16,7 @@ func TestTable_joinsKeysAndClaimsAndSkipsInternalCalls(t *testing.T) {
 	var table Table
 	table.Add(named("entity:room:a"), named("ann/x"), "say", 1, 0)
 	table.Add(named("entity:room:b"), named("ann/y"), "say", 2, 1)
-	table.Add(named("entity:room:b"), named("ann/y"), "pool:line", 1, 1)
+	table.Add(named("entity:room:b"), named("ann/y"), "pool:backlog", 1, 1)
 	table.Add(named("hall"), named("ann/y"), "say", 1, 1)
 	if got, want := table.Of("entity:room").Rows, []Row{{"ann", "say", 3, 1}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

@@ -18,7 +18,7 @@ type itemKind int
 
 const (
 	arrivedJob     itemKind = iota // A job that has arrived.
-	oneCaller                      // A caller with one job, see Endpoint.
+	oneCaller                      // A reservation of one worker.
 	backlogItem                    // A backlog, see BacklogEndpoint.
 	invitationItem                 // One invitation of a backlog. It has no id of its own.
 )

@@ -14,13 +14,6 @@ import (
 // sent by ordinary calls. Events, spans and metrics leave these contexts out.
 const BacklogEndpoint = "pool:backlog"
 
-// Endpoint is like [BacklogEndpoint], but for one job. The manager of runs uses it. The caller gets a [Turn] at
-// once, and another one when it is invited.
-const Endpoint = "pool:line"
-
-// IsQueue reports whether an endpoint is one of the two at which jobs wait for a worker.
-func IsQueue(endpoint string) bool { return endpoint == BacklogEndpoint || endpoint == Endpoint }
-
 // ProgramSuffix ends the names of the endpoints at which pools run programs. As with a pipe, it is normal that some of
 // their input or output stays unread, so logs leave that out.
 const ProgramSuffix = ":exec"
@@ -120,9 +113,4 @@ func (s *Status) Lacks(endpoints []string) bool {
 		}
 	}
 	return s.Endpoints != "" && len(endpoints) > 0
-}
-
-// A Turn answers a caller at [Endpoint].
-type Turn struct {
-	Invited bool `cbor:"called"` // A worker is held for the caller.
 }

@@ -343,13 +343,13 @@ func (q *Queue) Waiting() int { return jobsOf(q.total.weight) }
 type Waiter struct {
 	ID    uint64
 	Since time.Time // When its oldest job began to wait. For a backlog, another pool may have taken that job since.
-	Jobs  float64   // Its part of [Queue.Waiting].
+	Jobs  int       // Its part of [Queue.Waiting].
 }
 
 // Waiters yields what waits, in no order.
 func (q *Queue) Waiters(yield func(Waiter) bool) {
 	for id, it := range q.items {
-		if !yield(Waiter{id, it.since, float64(it.weight())}) {
+		if !yield(Waiter{id, it.since, jobsOf(it.weight())}) {
 			return
 		}
 	}

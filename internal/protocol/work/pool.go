@@ -9,10 +9,10 @@ import (
 // A Pool says what waits and runs in one pool.
 type Pool struct {
 	// Waiting is how many jobs wait and count here. It leaves out the items that stand for queued runs.
-	Waiting float64 `cbor:"1,keyasint,omitempty"`
-	Waits   []Wait  `cbor:"2,keyasint,omitempty"` // The longest first.
-	Jobs    []Job   `cbor:"3,keyasint,omitempty"` // The oldest first. Only on request.
-	Ends    []Ends  `cbor:"4,keyasint,omitempty"` // Since CountID was made, or else since the pool's start.
+	Waiting int    `cbor:"1,keyasint,omitempty"`
+	Waits   []Wait `cbor:"2,keyasint,omitempty"` // The longest first.
+	Jobs    []Job  `cbor:"3,keyasint,omitempty"` // The oldest first. Only on request.
+	Ends    []Ends `cbor:"4,keyasint,omitempty"` // Since CountID was made, or else since the pool's start.
 	// CountID names the count that Ends belong to. A node that begins to count a name anew makes a new one.
 	CountID identity.UUID `cbor:"5,keyasint,omitzero"`
 }

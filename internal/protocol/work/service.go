@@ -13,7 +13,7 @@ const (
 	CancelBatchEndpoint = "cancel-kept"
 )
 
-// ServiceUUID returns the UUID of the service with that name on node. All releases must compute the same.
+// ServiceUUID returns the UUID of the service with that name on node. It is a part of the protocol.
 func ServiceUUID(node identity.UUID, name string) identity.UUID {
 	sum := sha256.Sum256(append(node[:], name...))
 	return identity.UUID(sum[:])

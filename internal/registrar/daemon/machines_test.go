@@ -90,7 +90,7 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 			return asks(n, queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Owner: "bob"}})
 		},
 		"an explanation": func(n *cluster.Node) error {
-			_, err := n.Internal(door.Key{}).Journal().Explain(testkit.Soon(t), run.ID.String())
+			_, err := n.Internal(door.Key{}).Journal().Explain(testkit.Soon(t), run.ID.String(), "")
 			return err
 		},
 		"a cancel by last digits": func(n *cluster.Node) error {

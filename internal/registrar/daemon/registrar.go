@@ -25,7 +25,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/fitness"
-	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/registrar/clocks"
 	"github.com/tandem-actors/tandem/internal/registrar/handover"
 	"github.com/tandem-actors/tandem/internal/registrar/history"
@@ -242,7 +241,7 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 		Links: links, Trouble: r.cfg.Fitness.Trouble, RegistryTroubles: r.registryTroubles,
 		Clocks: r.clocks.Report, AskCheckup: r.askCheckup, Backups: r.history, Locate: r.locate, Enrolling: r.cfg.Enrolling, Beside: r.mounts(),
 		Queue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Status,
-		Pools: r.askWork, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
+		Pools: r.journal.AskWork, GlanceAtQueue: (&queue.Client{Bus: r.data, Realm: r.cfg.Realm}).Glance,
 		Work: r.work(), Server: r.cfg.Server, Machines: r.machines, IsServer: r.isServerFunc(),
 		Servers: serverAdmin{r}, Meters: r.cfg.Meters, StoreMeter: r.storeMeter, Outcomes: r.outcomes, FailingFunctions: r.history.FailingFunctions,
 	})
@@ -251,11 +250,6 @@ func (r *registrar) startAPIs(ctx context.Context, url string) (err error) {
 		return err
 	}
 	if err := errors.Join(grant.Serve(r.data, r.cfg.Realm, r.keys.apiTokens()), owners.Serve(r.data, r.cfg.Realm, r.accessOfMachines)); err != nil {
-		return err
-	}
-	// Explain what became of the work with a given id. The first service is for clients that may see only their own
-	// work, and the second covers all work.
-	if _, err := r.journal.ServeExplanationsFor(r.http.ExplainFor); err != nil { // It serves until its bus closes.
 		return err
 	}
 	if _, err := r.journal.ServeExplanations(r.http.Explain); err != nil { // It serves until its bus closes.
@@ -470,9 +464,4 @@ func (r *registrar) isReady() error {
 		return fmt.Errorf("its NATS is not linked to that of registrar %s yet", name)
 	}
 	return nil
-}
-
-// askWork asks a node for the work of its pools and other actors.
-func (r *registrar) askWork(ctx context.Context, node identity.UUID, jobsOf string) ([]journal.PoolLoad, *work.Actors, error) {
-	return r.journal.AskWork(ctx, node, jobsOf)
 }

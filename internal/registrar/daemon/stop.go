@@ -84,8 +84,6 @@ func (r *registrar) closeService(ctx context.Context) error {
 		// is closed.
 		defer r.machines.Wait()
 	}
-	// The locator, which finds work by id, must stop before the queue in the history does. Clients take a registrar
-	// with a locator but no queue for one that keeps none.
 	if r.stopLocator != nil {
 		r.stopLocator()
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/stored"
+	"github.com/tandem-actors/tandem/internal/stored/formats"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
 
@@ -111,7 +112,7 @@ func (d *Dashboard) formatterFor(run journal.Run) tagged.View {
 			return run.Format == tagged.FormatTags
 		}
 		record, _ := d.cfg.History.ReadRecord(queue.RecordID(&run))
-		return runs.MayBeTagged(record)
+		return formats.MayBeTagged(record)
 	})
 }
 

@@ -200,7 +200,7 @@ type declarationCheck struct {
 func (p declarationCheck) mayDeclare() bool { return p.isConfirmed || p.isUnsure || p.changed != nil }
 
 // hasOptionsOf reports whether c gives its runs the same options as a declared schedule. It does not compare their
-// requests, which releases encode differently.
+// requests, because a stored one may be encoded differently.
 func (c *schedule) hasOptionsOf(declared *queue.Schedule) bool {
 	return reflect.DeepEqual(c.Options(), declared.Options())
 }

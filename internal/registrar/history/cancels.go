@@ -115,9 +115,7 @@ func (h *History) releaseCancels(node identity.UUID, isDone func([]journal.KeptC
 		}
 		var entries []*store.Entry
 		for _, c := range cancels {
-			e := store.CancelEntry(&c)
-			e.Released = true
-			entries = append(entries, e)
+			entries = append(entries, &store.Entry{Cancel: &c, Released: true})
 		}
 		if h.entries.Write(h.lifetime, entries) != nil || !more {
 			return

@@ -252,7 +252,7 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	case isAlive || e.Verdict != store.Lost:
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
 	default:
-		return e.AsLost()
+		return records.AsLost(e.Record.Run, e.Restored)
 	}
 	return r
 }
@@ -264,7 +264,7 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 func (s *search) result() journal.RunList {
 	// Keepers names some nodes that can manage runs for the client.
 	list := journal.RunList{More: s.More, Oldest: s.Oldest.UTC(), Trimmed: s.Trimmed, Keepers: s.nodeSnapshot.managerNodes()}
-	// Clients take a zero Oldest to mean that the registrar keeps no history.
+	// Clients take a zero Oldest for an unknown one.
 	if list.Oldest.IsZero() {
 		list.Oldest = time.Now().UTC()
 	}

@@ -252,7 +252,7 @@ func entriesOf(r *journal.Report) (entries []*store.Entry) {
 		entries = append(entries, &store.Entry{Claim: &c, Released: true})
 	}
 	for _, c := range r.Cancels {
-		entries = append(entries, store.CancelEntry(&c))
+		entries = append(entries, &store.Entry{Cancel: &c})
 	}
 	return entries
 }

@@ -71,7 +71,7 @@ func TestOutage_makesNoKeeperOfAGatewayWithManyEnds(t *testing.T) {
 		k, id := w.node("worker"), identity.NodeID{Name: "gateway", UUID: identity.New()}
 		gateway, bus := journal.NewNode(id), w.memory.Attach()
 		defer bus.Close()
-		w.check(gateway.Serve(bus, "", func(int) ([]journal.Event, int) { return nil, 0 }))
+		w.check(gateway.Serve(bus, "", nothingRuns))
 		ends := make([]journal.Run, 200)
 		for i := range ends {
 			ends[i] = journal.Run{ID: k.run(journal.RunRunning), Node: k.id, State: journal.RunOK, Ended: time.Now(), Reason: strings.Repeat("x", 200)}

@@ -236,7 +236,11 @@ func TestStore_findsWhatNodesHave(t *testing.T) {
 		for i := range 3 {
 			c := queue.Cancel{ID: identity.UUID{1, byte(i)}, Run: running.ID(), Span: [25]byte{1, byte(i)}}
 			cancels = append(cancels, c.KeptFor(nodeB))
-			s.write(store.CancelEntry(&cancels[i]))
+			e := &store.Entry{Cancel: new(cancels[i])}
+			if i == 0 { // As release 0.7.0 has stored it.
+				e.CancelSpan, e.Cancel.Span = e.Cancel.Span, [25]byte{}
+			}
+			s.write(e)
 		}
 		nodes := sure[map[identity.UUID]bool](s.T)
 		s.want("busy nodes", nodes(s.BusyNodes(s.Context())), map[identity.UUID]bool{nodeA.UUID: true})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/transport"
 )
@@ -153,7 +154,7 @@ type keeper struct {
 func (w *world) node(name string) *keeper {
 	k := &keeper{id: identity.NodeID{Name: name, UUID: identity.New()}, bus: w.memory.Attach(), runs: make(map[identity.UUID]journal.Run)}
 	k.Node = journal.NewNode(k.id)
-	w.check(k.Serve(k.bus, "", func(int) ([]journal.Event, int) { return nil, 0 }))
+	w.check(k.Serve(k.bus, "", nothingRuns))
 	k.KeepRuns(k)
 	ctx, stop := context.WithCancel(context.Background())
 	var publishing sync.WaitGroup
@@ -245,3 +246,5 @@ func took(f func()) time.Duration {
 	f()
 	return time.Since(start)
 }
+
+func nothingRuns(int, work.Filter) ([]journal.Event, int) { return nil, 0 }

@@ -66,11 +66,9 @@ func (s *Server) explain(ctx context.Context, in *explainInput) (*headed[Explain
 	return answerWith(v, head, Explained{head, *explanation, details, incomplete == nil}), nil
 }
 
-// Explain answers a node that asks who stopped the work with that id.
-func (s *Server) Explain(id string) (*journal.Explanation, error) { return s.ExplainFor(id, "") }
-
-// ExplainFor answers a node that asks on behalf of a client who may see only the work of owner.
-func (s *Server) ExplainFor(id, owner string) (*journal.Explanation, error) {
+// Explain answers a node that asks who stopped the work with that id. Unless owner is empty, its client may see only the
+// work of that owner.
+func (s *Server) Explain(id, owner string) (*journal.Explanation, error) {
 	return s.explainer.Explain(context.Background(), id, lookup.Rights{Sees: owner})
 }
 

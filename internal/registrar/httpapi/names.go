@@ -21,8 +21,7 @@ type PoolName struct {
 }
 
 // totalsByName returns the totals for each pool name that several nodes have, sorted by name. For a single node, they
-// would only repeat its pool's numbers. A job may wait at several pools, so it adds up each pool's share of the waiting
-// jobs, which counts each job once.
+// would only repeat its pool's numbers.
 func totalsByName(pools []journal.Pool) (names []PoolName) {
 	named := make(map[string][]journal.Pool)
 	for _, p := range pools {
@@ -31,7 +30,6 @@ func totalsByName(pools []journal.Pool) (names []PoolName) {
 	for _, name := range slices.SortedFunc(maps.Keys(named), strings.Compare) {
 		sum := PoolName{Name: name}
 		nodes := make(map[identity.UUID]bool)
-		waiting := 0.0
 		for _, p := range named[name] {
 			nodes[p.Actor.Node.UUID] = true
 			sum.Workers += p.Workers
@@ -40,9 +38,9 @@ func totalsByName(pools []journal.Pool) (names []PoolName) {
 			if p.Down {
 				sum.Down++
 			}
-			waiting += p.Share
+			sum.Waiting += p.Waiting
 		}
-		sum.Nodes, sum.Waiting = len(nodes), wholeJobs(waiting)
+		sum.Nodes = len(nodes)
 		if sum.Nodes > 1 {
 			names = append(names, sum)
 		}

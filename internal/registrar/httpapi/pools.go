@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -180,15 +179,14 @@ func (s *poolReport) byName(now time.Time) []NamedPool {
 // sumPools adds up the pools that serve one actor name on different nodes, and the queue q for that name, which may be
 // nil.
 //
-// A job that waits at n pools counts as 1/n at each, which gives the pool's Share. Queued runs count as waiting once
-// they are due. The queue's count of running runs is used only without pools, which would include the same runs.
+// Queued runs count as waiting once they are due. The queue's count of running runs is used only without pools, which
+// would include the same runs.
 func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool {
 	sum := NamedPool{Queue: q, Nodes: []journal.Pool{}}
-	var waiting float64
 	var waits []work.Wait
 	for _, p := range pools {
 		// Work.Waiting leaves out queued runs, which are added from q below.
-		p.Waiting, p.Share = wholeJobs(p.Work.Waiting), p.Work.Waiting
+		p.Waiting, p.Share = p.Work.Waiting, p.Work.Waiting
 		sum.Workers += p.Workers
 		sum.Busy += p.Busy
 		sum.Idle += p.Idle
@@ -197,11 +195,10 @@ func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool
 			sum.Down++
 		}
 		sum.Nodes = append(sum.Nodes, p.Pool)
-		waiting += p.Share
+		sum.Waiting += p.Waiting
 		waits = append(waits, p.Work.Waits...)
 	}
 	slices.SortStableFunc(sum.Nodes, func(a, b journal.Pool) int { return cmp.Compare(a.Actor.Node.Name, b.Actor.Node.Name) })
-	sum.Waiting = wholeJobs(waiting)
 	longest := work.LongestWait(waits)
 	if q != nil {
 		// Later counts the runs that are not due, which more workers would not help.
@@ -217,12 +214,6 @@ func sumPools(pools []journal.PoolLoad, q *queue.Queue, now time.Time) NamedPool
 
 // toSeconds returns d in seconds, with three decimals.
 func toSeconds(d time.Duration) float64 { return float64(d.Milliseconds()) / 1000 }
-
-// wholeJobs rounds up a sum of shares of jobs.
-func wholeJobs(shares float64) int {
-	const imprecision = 1e-6 // Three thirds may be a bit more than one.
-	return int(math.Ceil(shares - imprecision))
-}
 
 // samples returns the current totals of each pool, to be added to its time series. It leaves a gap where a zero would
 // mislead: for all pools if the queue did not answer, and for a pool without waiting runs whose nodes all failed to

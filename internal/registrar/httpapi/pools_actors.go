@@ -114,7 +114,7 @@ func (p *NamedPool) addOthers(others []journal.PoolLoad, on presence) {
 	for i := range others {
 		w := &others[i].Work
 		running += others[i].Running
-		p.Waiting += wholeJobs(w.Waiting)
+		p.Waiting += w.Waiting
 		if w.Waiting > 0 && len(w.Waits) == 0 {
 			p.WaitSeconds = nil
 		} else if p.WaitSeconds != nil {

@@ -192,7 +192,7 @@ func TestPoolWatch_sharesAnswersForASecond(t *testing.T) {
 func TestSumPools(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	today := journal.PoolLoad{Pool: journal.Pool{Waiting: 9, Running: 2, Busy: 1}, Work: work.Pool{Waiting: 1.5, Waits: []work.Wait{{Age: 5 * time.Second}}}}
+	today := journal.PoolLoad{Pool: journal.Pool{Waiting: 9, Running: 2, Busy: 1}, Work: work.Pool{Waiting: 2, Waits: []work.Wait{{Age: 5 * time.Second}}}}
 	queued := &queue.Queue{Waiting: 4, Running: 1, Oldest: now.Add(-3 * time.Second)}
 	for _, c := range []struct {
 		pools []journal.PoolLoad
@@ -200,7 +200,7 @@ func TestSumPools(t *testing.T) {
 		want  string // Waiting, running and seconds.
 	}{
 		{[]journal.PoolLoad{{}}, nil, "0 0 0"},
-		{[]journal.PoolLoad{today, today}, queued, "7 4 5"},
+		{[]journal.PoolLoad{today, today}, queued, "8 4 5"},
 		{nil, queued, "4 1 3"},
 	} {
 		sum, wait := sumPools(c.pools, c.queue, now), "unknown"

@@ -58,7 +58,7 @@ type Config struct {
 	Queue func(ctx context.Context) (queue.Status, error)
 	// GlanceAtQueue is Queue for the history of pools, as [queue.Client.Glance] is. If nil, that has no queued runs.
 	GlanceAtQueue func(ctx context.Context) (queue.Status, error)
-	// Pools asks a node for its pools, as [journal.Collector.Pools] does. If nil, there are none.
+	// Pools asks a node for its pools. If nil, there are none.
 	Pools func(ctx context.Context, node identity.UUID, jobsOf string) ([]journal.PoolLoad, *work.Actors, error)
 	// Backups serves /v1/backup. If nil, there are none.
 	Backups Backups
@@ -92,7 +92,7 @@ type Config struct {
 	// those findings have only texts.
 	RegistryTroubles func() (degraded, unsaved error)
 	// AskCheckup returns what [Server.Checkup] returns at another registrar, within seconds. The error is
-	// fault.ErrUnreachable if that one does not offer it. If nil, no other is asked.
+	// fault.ErrUnreachable if that one cannot be reached. If nil, no other is asked.
 	AskCheckup func(ctx context.Context, registrar identity.UUID) (Checkup, error)
 	// Clocks says how the clocks of the registrars compare. If nil, they are not compared.
 	Clocks func() clocks.Report

@@ -15,11 +15,11 @@ func FuzzQuestion_isNarrowedToAnAllowedOne(f *testing.F) {
 		question any
 		want     string
 	}{
-		{"history", historyQuestion{Runs: &journal.RunQuery{ID: id.String()}}, "allowed"},
-		{"history", historyQuestion{Runs: &journal.RunQuery{Limit: 1}}, "narrowed"},
-		{"history", historyQuestion{Runs: &journal.RunQuery{ID: id.String(), Waits: true}}, "narrowed"},
-		{"history", historyQuestion{Runs: &journal.RunQuery{By: "alice"}}, "refused"},
-		{"history", historyQuestion{Runs: &journal.RunQuery{By: "alice", Waits: true}}, "refused"},
+		{"history", journal.HistoryQuestion{Runs: &journal.RunQuery{ID: id.String()}}, "allowed"},
+		{"history", journal.HistoryQuestion{Runs: &journal.RunQuery{Limit: 1}}, "narrowed"},
+		{"history", journal.HistoryQuestion{Runs: &journal.RunQuery{ID: id.String(), Waits: true}}, "narrowed"},
+		{"history", journal.HistoryQuestion{Runs: &journal.RunQuery{By: "alice"}}, "refused"},
+		{"history", journal.HistoryQuestion{Runs: &journal.RunQuery{By: "alice", Waits: true}}, "refused"},
 		{"queue", wireRequest{Cancel: &queue.Cancel{Run: id}}, "allowed"},
 		{"queue", wireRequest{Status: true}, "refused"},
 	} {

@@ -183,8 +183,8 @@ func TestGuard_passesAllowedQuestionsWithoutALookup(t *testing.T) {
 func TestGuard_M1_narrowsOnlyWhatNodesAskTheHistory(t *testing.T) {
 	atGate(t, func(g *gate) {
 		narrow := func(q journal.RunQuery) *journal.RunQuery {
-			handled, _ := g.ask("history", machineInbox, queue.Marshal(historyQuestion{Runs: &q}))
-			var got historyQuestion
+			handled, _ := g.ask("history", machineInbox, queue.Marshal(journal.HistoryQuestion{Runs: &q}))
+			var got journal.HistoryQuestion
 			if err := queue.Unmarshal(handled, &got); err != nil {
 				g.t.Fatalf("the handler does not get %+v: %v", q, err)
 			}
@@ -197,16 +197,16 @@ func TestGuard_M1_narrowsOnlyWhatNodesAskTheHistory(t *testing.T) {
 		if q := narrow(journal.RunQuery{ID: run.ID.String(), Waits: true}); q.Waits || !q.Selects(&run) {
 			g.t.Errorf("the question why a run waits becomes %+v", q)
 		}
-		g.want("refused", "history", machineInbox, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{Limit: 2}}))
-		g.want("refused", "work", machineInbox, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{Limit: 1}}))
+		g.want("refused", "history", machineInbox, queue.Marshal(journal.HistoryQuestion{Runs: &journal.RunQuery{Limit: 2}}))
+		g.want("refused", "work", machineInbox, queue.Marshal(journal.HistoryQuestion{Runs: &journal.RunQuery{Limit: 1}}))
 	})
 }
 
 func TestGuard_M1_tellsAMachineOfItsRunButNotWhyItWaits(t *testing.T) {
 	atGate(t, func(g *gate) {
 		id := identity.New().String()
-		handled, answer := g.ask("history", machineInbox, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{ID: id, Waits: true}}))
-		if !bytes.Equal(handled, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{ID: id}})) || answer != nil {
+		handled, answer := g.ask("history", machineInbox, queue.Marshal(journal.HistoryQuestion{Runs: &journal.RunQuery{ID: id, Waits: true}}))
+		if !bytes.Equal(handled, queue.Marshal(journal.HistoryQuestion{Runs: &journal.RunQuery{ID: id}})) || answer != nil {
 			g.t.Errorf("the handler gets %x, and the answer is %q", handled, answer)
 		}
 	})
@@ -239,12 +239,12 @@ func TestGuard_M8_opensOnlyTheOwnersThatANodeNames(t *testing.T) {
 		wantAll := func(want, by string) {
 			g.want(want, "owned", machineInbox, []byte(by))
 			for topic, questions := range map[string][]any{
-				"work":        {by},
-				"explain-for": {fields{1: "abcdef12", 2: by}},
-				"batches":     {fields{2: fields{2: by}, 5: "shop"}, fields{3: fields{1: fields{3: by}}}, fields{4: "abcdef12", 5: by}},
-				"failures":    {fields{2: map[string]string{"By": by}}},
-				"history":     {historyQuestion{Runs: &journal.RunQuery{By: by, Waits: true}}},
-				"ids":         {runs.IDQuestion{ID: "abcdef12", RunOwner: "shop", BatchOwner: by}},
+				"work":     {by},
+				"explain":  {fields{1: "abcdef12", 2: by}},
+				"batches":  {fields{2: fields{2: by}, 5: "shop"}, fields{3: fields{1: fields{3: by}}}, fields{4: "abcdef12", 5: by}},
+				"failures": {fields{2: map[string]string{"By": by}}},
+				"history":  {journal.HistoryQuestion{Runs: &journal.RunQuery{By: by, Waits: true}}},
+				"ids":      {runs.IDQuestion{ID: "abcdef12", RunOwner: "shop", BatchOwner: by}},
 				"queue": {
 					wireRequest{Cancel: &queue.Cancel{Owner: by}},
 					wireRequest{Batch: &queue.BatchChange{Owner: by}},
@@ -330,7 +330,7 @@ func TestGuard_M8_opensOnlyTheSchedulesOfTheDefaultOwner(t *testing.T) {
 			g.want(want, "queue", machineInbox, queue.Marshal(wireRequest{Schedule: r}))
 		}
 		g.want("refused", "queue", machineInbox, queue.Marshal(wireRequest{Schedule: list("go"), Status: true}))
-		g.want("refused", "history", machineInbox, queue.Marshal(historyQuestion{Runs: &journal.RunQuery{By: "go"}}))
+		g.want("refused", "history", machineInbox, queue.Marshal(journal.HistoryQuestion{Runs: &journal.RunQuery{By: "go"}}))
 		// The history would drop the key that makes this a request about schedules.
 		g.want("refused", "history", machineInbox, queue.Marshal(map[int]any{1: journal.RunQuery{By: "go"}, 40: list("go")}))
 		g.want("refused", "failures", machineInbox, queue.Marshal(map[int]any{2: map[string]string{"By": "go"}, 40: list("go")}))

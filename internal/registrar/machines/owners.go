@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/owners"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
@@ -86,16 +87,14 @@ func ownerAsked(topic string, data []byte) string {
 		by = string(data)
 	case "work":
 		by = decodeOrZero[string](data)
-	case "explain-for":
-		by = decodeOrZero[struct {
-			Owner string `cbor:"2,keyasint"`
-		}](data).Owner
+	case "explain":
+		by = decodeOrZero[journal.ExplainQuestion](data).Owner
 	case "batches":
 		by = batches.OwnerAsked(data)
 	case "failures":
 		by = failures.OwnerAsked(data)
 	case "history":
-		if q := decodeOrZero[historyQuestion](data); q.Runs != nil {
+		if q := decodeOrZero[journal.HistoryQuestion](data); q.Runs != nil {
 			by = q.Runs.By
 		}
 	case "ids":

@@ -38,16 +38,15 @@ const queueTopic = "queue"
 // rules returns queueTopic, and the topics below api on which a machine may publish. The broker denies all others.
 var rules = sync.OnceValue(func() map[string]rule {
 	return map[string]rule{
-		"find": {}, "list": {}, "diff": {}, "directory": {}, "lease": {}, "holder": {}, // Where actors are.
+		"find": {}, "list": {}, "directory": {}, "lease": {}, "holder": {}, // Where actors are.
 		"dashboard": {}, "token": {}, "no-queue": {},
 
 		// A program learns why it gets nothing, unless it asks about an owner for which it works; see owners.go.
-		"owned":       {never, refuseSearch},
-		"work":        {never, refuseWork},
-		"batches":     {never, batches.Refusal},
-		"failures":    {failures.NamesOnlyIDs, failures.Refusal},
-		"explain":     {never, journal.ExplainRefusal},
-		"explain-for": {never, journal.ExplainRefusal},
+		"owned":    {never, refuseSearch},
+		"work":     {never, refuseWork},
+		"batches":  {never, batches.Refusal},
+		"failures": {failures.NamesOnlyIDs, failures.Refusal},
+		"explain":  {never, journal.ExplainRefusal},
 
 		"locate":  {func(id []byte) bool { return isWholeID(string(id)) }, refuseSearch},
 		"history": {decoded(allowsHistory), journal.HistoryRefusal},
@@ -85,7 +84,7 @@ func narrowed(topic string, data []byte) []byte {
 	if topic != "history" {
 		return nil
 	}
-	if q := decodeOrZero[historyQuestion](data); q.Runs != nil && narrow(q.Runs) && allowsHistory(&q) {
+	if q := decodeOrZero[journal.HistoryQuestion](data); q.Runs != nil && narrow(q.Runs) && allowsHistory(&q) {
 		return queue.Marshal(q)
 	}
 	return nil
@@ -108,13 +107,11 @@ func decoded[Q any](allows func(*Q) bool) func([]byte) bool {
 	}
 }
 
-type historyQuestion = journal.HistoryQuestion
-
 // allowsHistory reports whether a machine may ask q. It may ask for a record by its full id, for a key by its hash, and
 // for runs of a fully named run, tree or batch. q is compared with a copy of the allowed fields, so any other field
 // causes a refusal.
-func allowsHistory(q *historyQuestion) bool {
-	allowed := historyQuestion{Record: q.Record, Key: q.Key}
+func allowsHistory(q *journal.HistoryQuestion) bool {
+	allowed := journal.HistoryQuestion{Record: q.Record, Key: q.Key}
 	if q.Runs != nil && allowsRuns(q.Runs) {
 		allowed.Runs = q.Runs
 	}

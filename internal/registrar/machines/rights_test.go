@@ -20,7 +20,7 @@ func TestRights_aMachineGetsNoListOfFailedCalls(t *testing.T) {
 	for q, want := range map[journal.RunQuery]bool{
 		{Calls: true}: false, {Calls: true, Tree: id}: false, {Calls: true, ID: journal.Short(id)}: false, {Calls: true, ID: id.String()}: true,
 	} {
-		if got := allowsHistory(&historyQuestion{Runs: &q}); got != want {
+		if got := allowsHistory(&journal.HistoryQuestion{Runs: &q}); got != want {
 			t.Errorf("allowsHistory(%+v) = %v, want %v", q, got, want)
 		}
 	}
@@ -109,10 +109,10 @@ func TestRights_M1_decideOnEachFieldOfEachQuestion(t *testing.T) {
 	wantFields(t, rules()["queue"].allows, wireRequest{Exchange: new(queue.Exchange)}, "Sent IsSample Exchange",
 		"Declare Declared Fetch Gone Add Upload Claim Join Await Tree Forecast Cancel Batch Release Status Size Loss Waiters Schedule")
 	allowsQuery := func(data []byte) bool {
-		return rules()["history"].allows(queue.Marshal(historyQuestion{Runs: new(decodeOrZero[journal.RunQuery](data))}))
+		return rules()["history"].allows(queue.Marshal(journal.HistoryQuestion{Runs: new(decodeOrZero[journal.RunQuery](data))}))
 	}
 	wantFields(t, allowsQuery, journal.RunQuery{Batch: id}, "ID Tree Batch By Active States Label Since Until Before Limit Private", "Calls Waits")
-	wantFields(t, rules()["history"].allows, historyQuestion{}, "Record Key", "Runs")
+	wantFields(t, rules()["history"].allows, journal.HistoryQuestion{}, "Record Key", "Runs")
 	wantFields(t, rules()["ids"].allows, runs.IDQuestion{ID: id.String()}, "RunOwner BatchOwner Owns", "ID")
 }
 
@@ -127,14 +127,14 @@ func TestRights_M1_needAWholeID(t *testing.T) {
 		"a cancel of a run":      {"queue", wireRequest{Cancel: &queue.Cancel{Run: id}}, true},
 		"a cancel of a batch":    {"queue", wireRequest{Cancel: &queue.Cancel{Batch: id, Owner: "alice"}}, true},
 		"a cancel of an owner":   {"queue", wireRequest{Cancel: &queue.Cancel{Owner: "alice"}}, false},
-		"a run":                  {"history", historyQuestion{Runs: &journal.RunQuery{ID: id.String()}}, true},
-		"a tree":                 {"history", historyQuestion{Runs: &journal.RunQuery{Tree: id}}, true},
-		"a batch":                {"history", historyQuestion{Runs: &journal.RunQuery{Batch: id}}, true},
-		"last digits":            {"history", historyQuestion{Runs: &journal.RunQuery{ID: journal.Short(id)}}, false},
-		"digits after hyphens":   {"history", historyQuestion{Runs: &journal.RunQuery{ID: strings.Repeat("-", 24) + "abcdef12"}}, false},
-		"a text as long as one":  {"history", historyQuestion{Runs: &journal.RunQuery{ID: strings.Repeat("x", 32)}}, false},
-		"all runs":               {"history", historyQuestion{Runs: &journal.RunQuery{Limit: 9}}, false},
-		"a list beside a record": {"history", historyQuestion{Record: id, Runs: &journal.RunQuery{Limit: 9}}, false},
+		"a run":                  {"history", journal.HistoryQuestion{Runs: &journal.RunQuery{ID: id.String()}}, true},
+		"a tree":                 {"history", journal.HistoryQuestion{Runs: &journal.RunQuery{Tree: id}}, true},
+		"a batch":                {"history", journal.HistoryQuestion{Runs: &journal.RunQuery{Batch: id}}, true},
+		"last digits":            {"history", journal.HistoryQuestion{Runs: &journal.RunQuery{ID: journal.Short(id)}}, false},
+		"digits after hyphens":   {"history", journal.HistoryQuestion{Runs: &journal.RunQuery{ID: strings.Repeat("-", 24) + "abcdef12"}}, false},
+		"a text as long as one":  {"history", journal.HistoryQuestion{Runs: &journal.RunQuery{ID: strings.Repeat("x", 32)}}, false},
+		"all runs":               {"history", journal.HistoryQuestion{Runs: &journal.RunQuery{Limit: 9}}, false},
+		"a list beside a record": {"history", journal.HistoryQuestion{Record: id, Runs: &journal.RunQuery{Limit: 9}}, false},
 		"no request at all":      {"queue", "text", false},
 	} {
 		if got := rules()[c.topic].allows(queue.Marshal(c.question)); got != c.want {

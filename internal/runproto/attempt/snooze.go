@@ -16,7 +16,7 @@ func (s *Snooze) Error() string {
 	if s.IsInRun {
 		return "snoozed for " + s.Delay.String()
 	}
-	return "the job has asked to snooze, which only a queued run can do: queue the work, or update its node if it was queued"
+	return "the job has asked to snooze, which only a queued run can do: queue the work"
 }
 
 // Is reports whether target is a snooze with the same delay, so that a unit test can expect one.

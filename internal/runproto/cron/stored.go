@@ -2,15 +2,15 @@ package cron
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
+
+	"github.com/tandem-actors/tandem/internal/stored"
 )
 
 // A Stored is the expression of a stored schedule, which robfig/cron may have accepted or read in another way.
 type Stored struct {
 	*Expr
-	// Refusal is the error of [Parse]. The expression then keeps its earlier meaning, so that an upgrade stops no schedule.
+	// Refusal is the error of [Parse]. The expression then keeps its stored meaning, so that no schedule stops.
 	Refusal error
 	// Change says how the days differ from those of robfig/cron. It is empty if they are the same.
 	Change string
@@ -24,37 +24,25 @@ func ParseStored(text, timezone string) (Stored, error) {
 	if err != nil {
 		return Stored{}, err
 	}
-	earlier := *current
-	if parts := strings.Fields(text); len(parts) == 5 {
-		earlier.fields.needsBothDays = hasPlainWildcard(parts[2] + "," + parts[4])
+	asStored := *current
+	if needsBoth, hasFields := stored.CronNeedsBothDays(text); hasFields {
+		asStored.fields.needsBothDays = needsBoth
 	}
 	if err := current.checkNew(text); err != nil {
-		return Stored{Expr: &earlier, Refusal: invalid(text, err)}, nil
+		return Stored{Expr: &asStored, Refusal: invalid(text, err)}, nil
 	}
-	stored := Stored{Expr: current}
-	if earlier == *current || !differInDays(&current.fields, &earlier.fields) {
-		return stored, nil
+	read := Stored{Expr: current}
+	if asStored == *current || !differInDays(&current.fields, &asStored.fields) {
+		return read, nil
 	}
 	if current.fields.needsBothDays {
-		stored.Widest = &earlier
-		stored.Change = fmt.Sprintf("%q still ticks on days that match either day field, as when it was stored; in a crontab, they must match both", text)
+		read.Widest = &asStored
+		read.Change = fmt.Sprintf("%q still ticks on days that match either day field, as when it was stored; in a crontab, they must match both", text)
 	} else {
-		stored.Widest = current
-		stored.Change = fmt.Sprintf("%q now ticks on days that match either day field, as in a crontab; when it was stored, they had to match both", text)
+		read.Widest = current
+		read.Change = fmt.Sprintf("%q now ticks on days that match either day field, as in a crontab; when it was stored, they had to match both", text)
 	}
-	return stored, nil
-}
-
-// hasPlainWildcard reports whether any item of a list is a wildcard without a step above 1. In robfig/cron, that makes a
-// day match only if both day fields do.
-func hasPlainWildcard(list string) bool {
-	for item := range strings.SplitSeq(list, ",") {
-		span, stepText, _ := strings.Cut(item, "/")
-		if step, _ := strconv.Atoi(stepText); step <= 1 && span != "" && isWildcard(span[:1]) {
-			return true
-		}
-	}
-	return false
+	return read, nil
 }
 
 // differInDays reports whether some day in the months of a matches only one of a and b.

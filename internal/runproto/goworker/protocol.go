@@ -3,7 +3,7 @@
 // The work of a run is an ordinary call or task, which its manager opens under the id of the run. All else passes
 // through endpoints that each node answers for its actors:
 //
-//   - [DescribeEndpoint] says what an actor declares.
+//   - [DescribeEndpoint] says what an actor declares, and [NamesEndpoint] which endpoints it has.
 //   - [SlotEndpoint] holds one slot, which is the right to do one run. The actor's node grants it, because several
 //     managers may feed one actor. The manager then names the attempt, and makes the call. The node reports how far the
 //     handler is, until the manager closes its stream.
@@ -29,6 +29,8 @@ import (
 const (
 	// DescribeEndpoint takes the UUID of an actor, and returns a [Description].
 	DescribeEndpoint = "actor:describe"
+	// NamesEndpoint takes the UUID of any actor, also of a pool, and returns the names of its endpoints.
+	NamesEndpoint = "actor:endpoints"
 	// SlotEndpoint is a task that takes an [Ask]. It reads each [Order], and sends a [Report] after a change.
 	SlotEndpoint = "actor:slot"
 	// HandlerEndpoint takes the 16 bytes of a run's id. Its result is empty unless a handler of that run has yet to return.

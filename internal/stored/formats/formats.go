@@ -12,10 +12,24 @@ import (
 
 // OfArgument returns the format of an argument that has none, as JSON or as packed bytes.
 func OfArgument(arg []byte) string {
-	if tagged.HasMark(arg) {
+	if tagged.HasMark(arg) || hasMovedMark(arg) {
 		return tagged.FormatTags
 	}
 	return tagged.FormatPlain
+}
+
+// hasMovedMark reports whether an object has the mark of Python's arguments anywhere among its members, as after a user has
+// reformatted it. The workers of those releases have accepted that.
+func hasMovedMark(arg []byte) bool {
+	const mark = "$exact"
+	var members map[string]json.RawMessage
+	return bytes.Contains(arg, []byte(mark)) && json.Unmarshal(arg, &members) == nil && members[mark] != nil
+}
+
+// MayBeTagged reports whether the record of a run, which may be nil, fails to rule out that its values have tags.
+func MayBeTagged(record *journal.RunRecord) bool {
+	format := OfRecord(record)
+	return format == "" || format == tagged.FormatTags
 }
 
 // OfRecord returns the format of the run of record. It is empty if record is nil, or has neither a format nor its arguments.

@@ -18,7 +18,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/journal"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 // A farm has nodes with one worker each, whose jobs take a second, and a node for clients. Its time is virtual.
@@ -66,7 +65,7 @@ func inFarm(t *testing.T, limits manager.Limits, test func(f *farm)) {
 	})
 }
 
-// add starts a node whose actor has a queue, as a pool does.
+// add starts a node whose actor does one run at a time.
 func (f *farm) add(name string) *machine {
 	n := f.cluster.Node(name)
 	held, err := manager.New(n, f.limits, slog.New(slog.DiscardHandler))
@@ -75,41 +74,7 @@ func (f *farm) add(name string) *machine {
 	}
 	m := &machine{held, n}
 	f.managers = append(f.managers, m)
-	worker, arrived := make(chan struct{}, 1), make(chan struct{})
-	type caller = cluster.Child[spread.Turn, cluster.None, spread.Turn]
-	joinQueue := cluster.Task[cluster.None, spread.Turn, cluster.None, spread.Turn, cluster.None](spread.Endpoint).Serve(
-		func(ctx context.Context, c *caller, _ cluster.None) (none cluster.None, err error) {
-			ctx, left := context.WithCancel(ctx)
-			var wg sync.WaitGroup
-			defer wg.Wait()
-			defer left()
-			_ = c.Started(ctx, spread.Turn{})
-			wg.Go(func() {
-				for range c.All(ctx) {
-				}
-				left()
-			})
-			select {
-			case worker <- struct{}{}:
-			case <-ctx.Done():
-				return none, nil
-			}
-			_ = c.Send(ctx, spread.Turn{Invited: true})
-			select {
-			case arrived <- struct{}{}:
-			case <-ctx.Done():
-				<-worker
-			}
-			return none, nil
-		})
 	jobTask := cluster.Task[int, cluster.None, int, int, int]("job").Serve(func(ctx context.Context, c *counter, n int) (int, error) {
-		select {
-		case <-arrived:
-		case worker <- struct{}{}:
-		case <-ctx.Done():
-			return 0, context.Cause(ctx)
-		}
-		defer func() { <-worker }()
 		f.mu.Lock()
 		onBegin := f.onBegin
 		f.begun, f.onBegin = append(f.begun, n), nil
@@ -129,7 +94,7 @@ func (f *farm) add(name string) *machine {
 		}
 		return n, pause(ctx, time.Second)
 	})
-	if _, err := n.Spawn(f.Context(), "farm", joinQueue, jobTask); err != nil {
+	if _, err := n.Spawn(f.Context(), "farm", jobTask.WithLimit(1)); err != nil {
 		f.Fatal(err)
 	}
 	return m

@@ -32,8 +32,8 @@ type network struct {
 
 	registry    *discovery.Registrar
 	stopHistory func()
-	stopIDs     func()       // Stops the answers about ids, which a registrar in a Go program lacks.
-	batchDoubt  atomic.Value // Why it may not know all batches.
+
+	batchDoubt atomic.Value // Why it may not know all batches.
 
 	isQueueFrozen atomic.Bool // The dispatcher gets no requests.
 
@@ -93,9 +93,9 @@ func (n *network) startHistory(files storage.Config) {
 	stopBatches, err := batches.Serve(bus, "", batches.Source{List: list, Store: doubtingStore{h, find}})
 	n.check(err)
 	quick := func(_ context.Context, q journal.RunQuery) (journal.RunList, error) { return h.QuickPage(q), nil }
-	n.stopIDs, err = runs.ServeIDs(bus, "", quick, find, batches.IDs{History: h}.Owns)
+	stopIDs, err := runs.ServeIDs(bus, "", quick, find, batches.IDs{History: h}.Owns)
 	n.check(err)
-	n.stopHistory = sync.OnceFunc(func() { n.stopIDs(); stopBatches(); stop(); c.Close(); _ = h.Close() })
+	n.stopHistory = sync.OnceFunc(func() { stopIDs(); stopBatches(); stop(); c.Close(); _ = h.Close() })
 }
 
 // A freezingBus drops the requests to the queue while that is frozen.

@@ -382,15 +382,3 @@ func TestParseStates(t *testing.T) {
 		}
 	}
 }
-
-func TestStop_findsARunIfTheRegistrarServesOnlyLists(t *testing.T) {
-	t.Parallel()
-	inFarm(t, manager.Limits{}, func(f *farm) {
-		f.cluster.stopIDs()
-		f.add("a")
-		run := f.submit(jobSpec(1))
-		if s, err := f.Stop(f.as("bob"), runs.Order{ID: journal.Short(run.ID)}); err != nil || s.Kind != runs.KindRun {
-			f.Errorf("got %v, %v; want the run", s, err)
-		}
-	})
-}

@@ -7,6 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
@@ -94,7 +95,7 @@ func (c *endpointCache) check(ctx context.Context, p *cluster.Portal, endpoint s
 func (c *endpointCache) mayAwait(actor identity.ActorID, endpoint string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.byActor[actor.UUID].MayAwait(actor.Name, endpoint)
+	return queue.MayAwait(actor.Name, endpoint, c.byActor[actor.UUID])
 }
 
 // hasAnswered reports whether check has learned the endpoints of actor.

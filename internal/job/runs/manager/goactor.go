@@ -35,7 +35,7 @@ func (c *actorCatalog) describe(ctx context.Context, actor identity.ActorID) (go
 	probing, end := refusals.Probing(ctx)
 	defer end()
 	d, err := describeActor.Call(probing, p, actor.UUID)
-	if err != nil && !p.Refused(err, cluster.ErrNoEndpoint) && !p.Refused(err, cluster.ErrNotFound) {
+	if err != nil && !p.Refused(err, cluster.ErrNotFound) {
 		return nil, err
 	}
 	c.endpoints.addDescription(actor.UUID, d)

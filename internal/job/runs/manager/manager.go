@@ -187,8 +187,7 @@ func (m *Manager) serve() error {
 	m.left, m.stopExchanges = exchanging, stop
 	err := n.Internal(door.Key{}).Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
 		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.logs.has), runs.CancelBatch.Serve(m.cancelBatch),
-		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun),
-		runs.AttachLog.Serve(m.attachLog), runs.PeekLog.Serve(m.peek), job.WatchOutput.Serve(m.watchOutput))
+		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun), runs.PeekLog.Serve(m.peek), job.WatchOutput.Serve(m.watchOutput))
 	if err != nil {
 		return err
 	}

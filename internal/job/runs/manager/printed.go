@@ -8,7 +8,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/journal"
 )
 
 // print adds text that the function of r printed to its output. Text that arrives after the end is dropped.
@@ -58,12 +57,6 @@ func (r *run) recordedLog() *runs.RecordedLog {
 		return runs.LogOf(r.output.newest(withText), nil)
 	}
 	return runs.LogOf(r.output.newest(withText), r.output.lastFrames(withText))
-}
-
-// attachLog serves [runs.AttachLog]: it streams the output of a run, including what its function prints.
-func (m *Manager) attachLog(ctx context.Context, c *cluster.Child[journal.Run, cluster.None, runs.Update], a runs.Attachment) (cluster.None, error) {
-	a.View.Logs = true
-	return m.attach(ctx, c, a)
 }
 
 // watchOutput serves [job.WatchOutput]: it streams what the caller's next job in a local pool prints.

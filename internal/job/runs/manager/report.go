@@ -196,8 +196,8 @@ func (o *output) lastFrames(n numbering) (frames []journal.RunFrame) {
 // announce waits briefly until registrars list the new run r, so that its client finds it.
 //
 // The registrars' list of a batch's runs decides whether the batch has ended, and which nodes get its cancel, so it
-// must not miss a run. For a run of a batch, announce therefore waits for half of the registrars, of which every
-// majority includes one. isListed is false if they have not answered.
+// must not miss a run. For a run of a batch, announce therefore waits until the history has it. isListed is false
+// if no registrar has confirmed that.
 func (m *Manager) announce(ctx context.Context, r *run) (isListed bool) {
 	m.mu.Lock()
 	// r.firstRecord is a copy of the record that was reported when the run began. It is needed only once.

@@ -13,18 +13,16 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // A manager starts a queued run only when it has a worker for it. For each subqueue that the dispatcher offers to an
-// actor, a reserver waits in that actor's queue like any other caller. So owners take turns there, and so do queued
-// runs and other jobs.
+// actor, a reserver waits for a worker of that pool or a slot of that Go actor. So owners take turns there, and so do
+// queued runs and other jobs.
 
 const (
 	offerLasts   = 3 * time.Second        // How long an offer holds unless it is repeated.
@@ -57,7 +55,6 @@ type reserver struct {
 	reservations int      // Workers that it has found, and for which it has no answer yet.
 	starting     int      // Runs that it has got, and that have not begun.
 	lastTurn     uint64   // The turns of its consumer when it last got a run for a worker.
-	isUnlimited  bool     // The actor has no queue: it always has room, or it holds slots.
 	pause        bool     // The actor has refused a run.
 	reportedFull time.Time
 	described    goworker.Description // Empty unless it is a Go actor. It is set once, before the first reservation.
@@ -258,9 +255,9 @@ func (r *reserver) reportFull() {
 	}
 }
 
-// hasRoom reports whether r may reserve another worker. A local pool allows as many as it has, and an actor without a
-// queue a fixed number. Any other actor cannot hold a worker, and so gets one run at a time. The manager's lock is
-// held. Runs that were assigned but have not begun (r.starting) count, too, unless they have workers or slots.
+// hasRoom reports whether r may reserve another worker. A local pool allows as many as it has, a Go actor a fixed number,
+// and any other actor one. Runs that were assigned but have not begun (r.starting) count, too, unless they have workers
+// or slots. The manager's lock is held.
 func (r *reserver) hasRoom() bool {
 	switch {
 	case r.pool != nil:
@@ -271,7 +268,7 @@ func (r *reserver) hasRoom() bool {
 		return true
 	case r.key.lane != "": // Its slots bound the starting runs.
 		return r.reservations < maxStarting
-	case r.isUnlimited:
+	case len(r.described) > 0:
 		return r.reservations+r.starting < maxStarting
 	}
 	return r.reservations+r.starting == 0
@@ -332,35 +329,23 @@ func (r *reserver) checkServes(endpoint string) error {
 	return r.consumer.actors.endpoints.check(ctx, r.actor, endpoint)
 }
 
-// queueTask is the endpoint at which a pool lets one caller wait.
-const queueTask = cluster.Task[cluster.None, spread.Turn, cluster.None, spread.Turn, cluster.None](spread.Endpoint)
-
 // findWorker waits until the actor of r has room for a run, or the dispatcher stops announcing that runs wait for it. A
-// local pool holds the free worker for the reservation, and a Go actor the slot. Any other only says that it has one.
+// local pool holds the free worker for the reservation, and a Go actor the slot.
 func (r *reserver) findWorker() (_ *reservation, err error) {
 	p := &reservation{reserver: r}
-	if r.isAlwaysFree() {
+	if r.pool == nil && r.key.lane == "" { // The actor has no limit, or will refuse the run.
 		p.since = time.Now()
 		return p, nil
 	}
 	ctx, stop := r.whileOffered()
 	defer stop()
-	switch {
-	case r.pool != nil:
+	if r.pool != nil {
 		p.worker, err = r.pool.Reserve(ctx, r.key.Owner)
-	case r.key.lane != "":
+	} else {
 		p.worker, err = r.reserveSlot(ctx)
-	default:
-		err = r.waitInQueue(ctx)
 	}
 	p.since = time.Now()
 	return p, err
-}
-
-// isAlwaysFree reports whether the actor of r needs no wait for a worker. Only the goroutine of r sets what it reads.
-func (r *reserver) isAlwaysFree() bool {
-	canReserve := r.pool != nil || r.key.lane != ""
-	return !canReserve && (r.isUnlimited || r.isForEntities())
 }
 
 // whileOffered returns a ctx that is done when the dispatcher does not repeat its offer of runs within offerLasts.
@@ -380,40 +365,6 @@ func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 		}
 	})
 	return ctx, func() { cancel(nil); timer.Stop() }
-}
-
-// waitInQueue waits until r.actor has a free worker, so that the node may fetch a queued run for it. The actor is not a
-// local pool, so the worker cannot be reserved. Instead, r lines up in the actor's own queue like any caller. An actor
-// without the queue's endpoint always has room, and is not asked again.
-func (r *reserver) waitInQueue(ctx context.Context) error {
-	type waiter = cluster.Parent[cluster.None, spread.Turn, cluster.None]
-	isInvited := false
-	// Wait in the name of the owner of the queued runs. As requires a fresh id each time.
-	ctx = r.consumer.node.Internal(door.Key{}).As(ctx, r.key.Owner, identity.New())
-	// The actor replies with Invited when a worker is free.
-	_, err := queueTask.Open(ctx, r.actor, cluster.None{}, func(ctx context.Context, l *waiter, first spread.Turn) error {
-		if isInvited = first.Invited; isInvited {
-			return nil
-		}
-		for next, err := range l.All(ctx) {
-			if isInvited = next.Invited; err != nil || isInvited {
-				return err
-			}
-		}
-		return nil
-	})
-	switch {
-	// If the owner may not use the actor, fetch the run anyway, so that it fails with an error that says so.
-	case isInvited, job.IsNotAllowed(err):
-		return nil
-	case r.actor.Refused(err, cluster.ErrNoEndpoint):
-		r.consumer.mu.Lock()
-		defer r.consumer.mu.Unlock()
-		r.isUnlimited = true
-		return nil
-	}
-	// The wait ended without an invitation, which is a failure even if err is nil.
-	return errors.Join(err, cluster.ErrBusy)
 }
 
 // fetchCancels fetches the cancels that the registrars kept while this node was unreachable. It is called before the

@@ -159,7 +159,7 @@ func TestLinger_letsEndsAndFreedWorkersShareAnExchange(t *testing.T) {
 		exchanges int
 	}{
 		"ends that are apart":   {[]cluster.Endpoint{napper(new(atomic.Int64)).WithLimit(2)}, []int{1, 2}, 2},
-		"a worker that is late": {[]cluster.Endpoint{napper(new(atomic.Int64)), inviteAfter(time.Millisecond)}, naps(3, 1), 4},
+		"a worker that is late": {[]cluster.Endpoint{napper(new(atomic.Int64)).WithLimit(1)}, naps(3, 1), 4},
 	} {
 		inWorld(t, Limits{}, func(w *world) {
 			w.spawn(w.far, c.with...)

@@ -39,7 +39,6 @@ func (r *reserver) learnActor() (ok bool) {
 	r.described, r.isDescribed = d, true
 	r.codeHash = codeHashOf(d)
 	if len(d) > 0 {
-		r.isUnlimited = true
 		r.setOffer(r.offer)
 	}
 	if r.isForLane() {

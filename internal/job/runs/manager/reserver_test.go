@@ -2,7 +2,6 @@ package manager
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -14,23 +13,9 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/lend"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
-	"github.com/tandem-actors/tandem/internal/protocol/spread"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 )
-
-// inviteAfter returns the queue of an actor that has a free worker for each caller after that time.
-func inviteAfter(wait time.Duration) cluster.Endpoint {
-	type waiter = cluster.Child[spread.Turn, cluster.None, spread.Turn]
-	return queueTask.Serve(func(ctx context.Context, c *waiter, _ cluster.None) (none cluster.None, err error) {
-		err = c.Started(ctx, spread.Turn{Invited: wait == 0})
-		if wait > 0 {
-			err = errors.Join(err, pause(ctx, wait), c.Send(ctx, spread.Turn{Invited: true}))
-		}
-		for range c.All(ctx) { // The worker is held until the caller leaves.
-		}
-		return none, err
-	})
-}
 
 // expectFull offers a run, and fails the test unless the node only answers that it is full.
 func (w *world) expectFull(d *dispatcher) {
@@ -55,14 +40,20 @@ func TestSeek_asksForNoRunBeyondTheLimitsOfTheNode(t *testing.T) {
 
 func TestSeek_asksForARunAsSoonAsItsActorHasAWorker(t *testing.T) {
 	t.Parallel()
+	byBegun := func(a, b journal.Run) int { return a.Begun.Compare(b.Begun) }
 	for _, wait := range []time.Duration{0, 2 * time.Second} {
 		inWorld(t, Limits{}, func(w *world) {
 			w.keepHistory()
-			w.spawn(w.far, endpoints[0], inviteAfter(wait))
+			w.spawn(w.far, endpoints[0].WithLimit(1))
+			busy := 0
+			if wait > 0 {
+				w.start("count", int(wait/time.Second), runs.Forever)
+				busy = 1
+			}
 			offered := time.Now()
 			d := w.offer("count", 0)
 			time.Sleep(wait + time.Second)
-			if all := w.manager.Runs(); len(all) != 1 || all[0].Begun.Sub(offered).Round(time.Second) != wait {
+			if all := w.manager.Runs(); len(all) != busy+1 || slices.MaxFunc(all, byBegun).Begun.Sub(offered).Round(time.Second) != wait {
 				w.Errorf("with a worker after %v, the node wants %+v, and has %+v", wait, d.wants(), all)
 			}
 		})
@@ -72,14 +63,11 @@ func TestSeek_asksForARunAsSoonAsItsActorHasAWorker(t *testing.T) {
 func TestSeek_reservesNoWorkerForAMissingEndpoint(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		w.spawn(w.far, queueTask.Serve(func(context.Context, *cluster.Child[spread.Turn, cluster.None, spread.Turn], cluster.None) (cluster.None, error) {
-			w.Error("the node asks its actor for a worker")
-			return cluster.None{}, cluster.ErrBusy
-		}))
+		w.spawn(w.far, endpoints[0].WithLimit(1))
 		d := w.emptyQueue()
 		w.offerRuns("alice", 1, "none")
 		time.Sleep(2 * time.Second)
-		if wants := d.wants(); len(wants) != 1 || !slices.Equal(wants[0].Lacks, []string{"none"}) {
+		if wants := d.wants(); len(wants) != 1 || d.workers() > 0 || !slices.Equal(wants[0].Lacks, []string{"none"}) {
 			w.Errorf("the node wants %+v, and should name the missing endpoint", wants)
 		}
 	})
@@ -88,8 +76,9 @@ func TestSeek_reservesNoWorkerForAMissingEndpoint(t *testing.T) {
 func TestSeek_reportsAMissingEndpointOncePerOffer(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		w.spawn(w.far, endpoints[0], inviteAfter(100*time.Millisecond))
+		w.spawn(w.far, endpoints[0])
 		d := w.emptyQueue()
+		d.latency = 100 * time.Millisecond
 		d.left = 1
 		for offers := 1; offers <= 2; offers++ {
 			w.offerRuns("alice", 1, "count", "none")

@@ -27,8 +27,8 @@ func TestSnooze_keepsTheOutputUnderTheIDOfItsAttempt(t *testing.T) {
 		}
 		d.heard()
 		size := 0
-		first := runs.Attachment{ID: queue.AttemptLogID(d.run.ID, 1)}
-		_, err := runs.AttachLog.Open(w.Context(), w.service(), first, func(ctx context.Context, c *cluster.Parent[cluster.None, runs.Update, cluster.None], _ journal.Run) error {
+		first := runs.Attachment{ID: queue.AttemptLogID(d.run.ID, 1), View: runs.View{Logs: true}}
+		_, err := runs.AttachRun.Open(w.Context(), w.service(), first, func(ctx context.Context, c *cluster.Parent[cluster.None, runs.Update, cluster.None], _ journal.Run) error {
 			for next, err := range c.All(ctx) {
 				if err != nil || next.End != nil {
 					return errors.Join(err, c.CloseSend(ctx))

@@ -3,6 +3,7 @@ package manager
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/protocol/spread"
 )
 
 func (w *world) submit(endpoint string) error {
@@ -31,6 +33,27 @@ func TestSubmit_queuesOnlyWhatTheActorServes(t *testing.T) {
 		adds := requestsOf[*queue.Add](d)
 		if len(adds) != 1 || adds[0].Pool == nil || adds[0].GoActor != w.actor.ID().UUID {
 			w.Errorf("the queue gets %+v, want one run with its pool and its actor", adds)
+		}
+	})
+}
+
+func TestProbe_learnsAllEndpointsOfALargePoolWhileItLives(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		const size = 500
+		serve := func(context.Context, int) (int, error) { return 0, nil }
+		all := []cluster.Endpoint{cluster.Func[int, int](spread.BacklogEndpoint).Serve(serve)}
+		for i := range size {
+			all = append(all, cluster.Func[int, int](fmt.Sprintf("%0200d", i)).Serve(serve))
+		}
+		w.spawn(w.far, all...)
+		if names, ok := runs.Probe(w.Context(), w.Node.Portal(w.actor.ID())); !ok || len(names) != size {
+			w.Errorf("got %d names, %v; want %d", len(names), ok, size)
+		}
+		gone := w.actor.ID()
+		gone.UUID = identity.New()
+		if names, ok := runs.Probe(w.Context(), w.Node.Portal(gone)); ok {
+			w.Errorf("an actor that is not there has the endpoints %q", names)
 		}
 	})
 }

@@ -28,7 +28,7 @@ export function actorName(text) {
 // What the endpoints that nodes serve for each other are for. Users may have others with the same prefixes.
 const purposes = new Map(Object.entries({
   'mcp:tools': 'list of tools', 'actor:describe': 'list of functions', 'actor:wait': 'wait for its end', 'actor:holder': 'lookup',
-  'actor:send': 'messages', 'actor:topic': 'subscription', 'actor:slot': 'wait for a worker', 'pool:line': 'wait for a worker',
+  'actor:send': 'messages', 'actor:topic': 'subscription', 'actor:slot': 'wait for a worker', 'actor:endpoints': 'list of functions',
   'pool:backlog': 'wait for a worker', 'pool:watch': 'watch of its workers', 'runs:probe': 'health check',
 }));
 

@@ -374,7 +374,7 @@ func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (
 	// A cancel is pinned until it is delivered. One extra row shows whether there are more.
 	found, err := s.readHeads(ctx, `WHERE pinned AND kind = 'cancel' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit+1)
 	for _, e := range slices.Backward(found[:min(len(found), limit)]) {
-		cancels = append(cancels, e.KeptCancel())
+		cancels = append(cancels, *e.Cancel)
 	}
 	return cancels, len(found) > limit, err
 }

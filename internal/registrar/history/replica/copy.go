@@ -11,6 +11,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/rounds"
 )
 
 // Files are compared and copied a page at a time. So neither side needs a long transaction, or memory for more.
@@ -37,7 +38,7 @@ type answer struct {
 	Entries  []*store.Entry  `cbor:"3,keyasint,omitempty"`
 	Damaged  []identity.UUID `cbor:"4,keyasint,omitempty"`
 	Read     int             `cbor:"5,keyasint,omitempty"` // For how many of the ids these two are the answer.
-	Past     lastRound       `cbor:"6,keyasint,omitzero"`
+	Past     rounds.Register `cbor:"6,keyasint,omitzero"`
 	Applied  uint64          `cbor:"7,keyasint,omitempty"` // The leader's index after the commit.
 }
 
@@ -55,8 +56,8 @@ func (s *Store) answer(ctx context.Context, q *question) (a answer, err error) {
 		return s.answerCommit(ctx, q)
 	case q.After != nil:
 		a.Versions, err = s.versions(ctx, *q.After)
-	case q.WantsPast: // See format1.go.
-		a.Past = s.lastRound()
+	case q.WantsPast: // See package rounds.
+		a.Past = s.file.Register()
 	default:
 		a.Entries, a.Damaged, a.Read = s.file.Copies(q.Get, copyBytes)
 	}

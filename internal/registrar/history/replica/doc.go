@@ -29,8 +29,7 @@
 // node.go drives Raft, save.go writes its log, and link.go carries messages. write.go takes entries to the leader,
 // read.go reads, and leader_term.go serves the queue. plan.go decides about groups and members without I/O; group.go
 // and found.go carry that out, and status.go and replication.go describe it.
-// copy.go compares and copies files. format1.go recovers the
-// queue from files that have no log yet.
+// copy.go compares and copies files. found.go also recovers the queue from files that have no log yet.
 //
 // [Store.Serve] starts a goroutine for the group, two that write, and some that answer other registrars. A node has
 // two more. [Store.Close] waits for them.

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/rounds"
 )
 
 // foundGroup creates a new Raft group with this file as its only member, after merging the files of all usable
@@ -20,7 +21,7 @@ func (s *Store) foundGroup(v *view) error {
 	if err := s.leave(); err != nil {
 		return err
 	}
-	rounds := []lastRound{s.lastRound()}
+	registers := []rounds.Register{s.file.Register()}
 	// Each group has a higher generation than those that it replaces. Zero means that there never was a group.
 	generation := v.self.Log.Generation
 	for _, h := range v.others {
@@ -33,9 +34,9 @@ func (s *Store) foundGroup(v *view) error {
 		if err != nil {
 			return fmt.Errorf("copy the history of registrar %s: %w", h.Name, err)
 		}
-		rounds = append(rounds, round)
+		registers = append(registers, round)
 	}
-	decisions, isSure := recoverDecisions(rounds, v.size())
+	decisions, isSure := recoverDecisions(registers, v.size())
 	// An earlier group has made the rounds of format 1 obsolete. What matters then is whether this file is sure to
 	// have all commits of that group.
 	if generation > 0 {
@@ -54,11 +55,25 @@ func (s *Store) foundGroup(v *view) error {
 	return s.enter(v, store.LogState{Roster: roster, Member: self.ID, Term: 1, Commit: 1, Applied: 1, AppliedTerm: 1, Last: 1}, decisions...)
 }
 
+// recoverDecisions returns the entries of [rounds.Last]. Unless it is sure of them, the runs that have not begun wait for
+// an operator to release them, so that none runs twice.
+func recoverDecisions(registers []rounds.Register, size int) (decisions []*store.Entry, isSure bool) {
+	last, isLast := rounds.Last(registers, size)
+	decisions, mustHold := store.Decided(last)
+	isSure = isLast && !mustHold
+	for i, e := range decisions {
+		if !isSure && e.IsUnbegun() {
+			decisions[i] = e.Held()
+		}
+	}
+	return decisions, isSure
+}
+
 // gather merges another registrar's file into this one, before a group is founded. If only one file has a queued run,
 // and the other no longer reaches back that far, the run may have ended and expired there, so it is held until an
 // operator releases it. If the other file has format 1, gather returns the last round of voting on the queue
 // that it recorded.
-func (s *Store) gather(self, other hello) (lastRound, error) {
+func (s *Store) gather(self, other hello) (rounds.Register, error) {
 	mayHaveRemoved := func(h hello, id identity.UUID) bool {
 		if !h.IsTrimmed {
 			return false
@@ -80,11 +95,11 @@ func (s *Store) gather(self, other hello) (lastRound, error) {
 		}))
 	})
 	if err != nil {
-		return lastRound{}, err
+		return rounds.Register{}, err
 	}
 	a, err := s.ask(s.life, other, question{WantsPast: true})
 	if err != nil {
-		return lastRound{}, err
+		return rounds.Register{}, err
 	}
 	// The file now reaches back as far as the other. false says that the other may be incomplete, so if this file lost
 	// entries through damage, it stays marked as incomplete.

@@ -195,7 +195,7 @@ func (s *Store) hello() hello {
 		IsServed: s.records.state().failure == nil, IsCopying: state.snapshot != nil,
 	}
 	if state.Generation == 0 {
-		h.Past = s.lastRound()
+		h.Past = s.file.Register()
 		h.Past.Decisions = nil
 	}
 	return h

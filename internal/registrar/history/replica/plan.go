@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/rounds"
 )
 
 // This file decides about groups and their members. It has no clock, no lock and no I/O.
@@ -30,15 +31,15 @@ func (g Group) votersNeeded() int { return majority(max(g.Voters, min(g.Size, 3)
 // A hello is what a registrar says about itself.
 type hello struct {
 	Registrar
-	Log       store.LogState `cbor:"3,keyasint"`
-	File      identity.UUID  `cbor:"4,keyasint"`
-	Leader    uint64         `cbor:"5,keyasint,omitempty"`
-	IsAble    bool           `cbor:"6,keyasint,omitempty"` // It can read and write its file.
-	IsServed  bool           `cbor:"7,keyasint,omitempty"` // Its last entries have reached the log.
-	IsCopying bool           `cbor:"8,keyasint,omitempty"`
-	Reach     time.Duration  `cbor:"9,keyasint,omitempty"`  // How far back its file reaches.
-	IsTrimmed bool           `cbor:"10,keyasint,omitempty"` // A limit has set Reach.
-	Past      lastRound      `cbor:"11,keyasint,omitzero"`  // Without the decisions.
+	Log       store.LogState  `cbor:"3,keyasint"`
+	File      identity.UUID   `cbor:"4,keyasint"`
+	Leader    uint64          `cbor:"5,keyasint,omitempty"`
+	IsAble    bool            `cbor:"6,keyasint,omitempty"` // It can read and write its file.
+	IsServed  bool            `cbor:"7,keyasint,omitempty"` // Its last entries have reached the log.
+	IsCopying bool            `cbor:"8,keyasint,omitempty"`
+	Reach     time.Duration   `cbor:"9,keyasint,omitempty"`  // How far back its file reaches.
+	IsTrimmed bool            `cbor:"10,keyasint,omitempty"` // A limit has set Reach.
+	Past      rounds.Register `cbor:"11,keyasint,omitzero"`  // Without the decisions.
 }
 
 func (h hello) leads() bool { return h.Leader != 0 && h.Leader == h.Log.Member }
@@ -94,7 +95,7 @@ func byKnowledge(a, b hello) int {
 		prefer(a.IsAble, b.IsAble),
 		cmp.Compare(a.Log.Applied, b.Log.Applied),
 		a.Past.Round.Compare(b.Past.Round),
-		prefer(a.Past.IsWhole, b.Past.IsWhole),
+		prefer(a.Past.IsWhole(), b.Past.IsWhole()),
 		bytes.Compare(b.ID[:], a.ID[:]),
 	)
 }
@@ -204,7 +205,7 @@ func (v *view) founding() (wait time.Duration, ok bool) {
 	// last is how many registrars kept the history before. Witnesses are files of format 1 with an intact consensus
 	// state; a majority of them knows all its decisions. Without either, the cluster is new.
 	last := v.lastSize()
-	witnesses := v.count(func(h hello) bool { return h.Past.IsWhole })
+	witnesses := v.count(func(h hello) bool { return h.Past.IsWhole() })
 	isNew := last == 0 && witnesses == 0
 	switch {
 	// A file is missing, and too few witnesses are left to make up for it.

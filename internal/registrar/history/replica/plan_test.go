@@ -48,7 +48,7 @@ func TestFounding_L5(t *testing.T) {
 	t.Parallel()
 	const never = -1
 	withOldFiles := func(v *view) {
-		v.self.Past.Voters, v.self.Past.IsWhole = 3, true
+		v.self.Past.Voters = 3
 		for i := range v.others {
 			v.others[i].Past = v.self.Past
 		}

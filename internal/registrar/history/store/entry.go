@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 // An Entry is a run, an event, a claim, a cancel or a note: exactly one of these fields is set. An entry does not
@@ -33,7 +34,7 @@ type Entry struct {
 	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key, or Cancel or Note is no longer needed.
 
 	Cancel     *journal.KeptCancel `cbor:"16,keyasint,omitempty"`
-	CancelSpan [25]byte            `cbor:"40,keyasint,omitzero"` // The Span of Cancel, which is stored without it.
+	CancelSpan [25]byte            `cbor:"40,keyasint,omitzero"` // Only for [Entry.Upgrade]: a stored Cancel may have its Span here.
 
 	Note *Note `cbor:"25,keyasint,omitempty"`
 
@@ -44,20 +45,6 @@ type Entry struct {
 	hasDamagedBody bool // The body of Record is damaged, and left out.
 }
 
-// CancelEntry returns the entry that keeps c for its node.
-func CancelEntry(c *journal.KeptCancel) *Entry {
-	bare := *c
-	bare.Span = [25]byte{}
-	return &Entry{Cancel: &bare, CancelSpan: c.Span}
-}
-
-// KeptCancel is the reverse of [CancelEntry].
-func (e *Entry) KeptCancel() journal.KeptCancel {
-	c := *e.Cancel
-	c.Span = e.CancelSpan
-	return c
-}
-
 // A Source says from where a registrar knows the state of a run. Later sources tell more.
 type Source uint8
 
@@ -66,7 +53,7 @@ const (
 	FromEvent  Source = iota // It has the owner, the actor and the outcome.
 	FromList                 // The node has listed it, without anything private.
 	FromReport               // The node has reported its record.
-	Declared                 // It is lost for good, so nothing replaces such an entry. Only stored entries have this; see format1.go.
+	Declared                 // It is lost for good, so nothing replaces such an entry. Only stored entries have this; see package records.
 )
 
 // A Verdict is what a registrar has thought of a run that was not over.
@@ -139,7 +126,7 @@ func (e *Entry) Version() uint32 {
 	}
 	r := &e.Record.Run
 	if e.Source == Declared {
-		return declaredVersion(r)
+		return records.DeclaredVersion(r)
 	}
 	stage := uint32(2)
 	if r.State == journal.RunQueued {

@@ -1,57 +1,24 @@
 package store
 
 import (
-	"bytes"
-	"cmp"
-	"fmt"
-	"hash/crc32"
-	"time"
-
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/stored/rounds"
 )
 
 // This file reads what only files of format 1 have, and the verdicts that they have passed on to other stores. Such a file may
 // lack the state, the stamps of its entries and the index of their sizes.
 
-// The registrars of format 1 have agreed on the queue in rounds. The decisions of the last round are only in a register.
+// The place of the register of package rounds.
 var (
 	bucketElection = []byte("election")
-	keyRegister    = []byte("register") // A sealed Register.
+	keyRegister    = []byte("register") // It is sealed.
 )
-
-// A Ballot names the term of a leader in those rounds.
-type Ballot struct {
-	_         struct{} `cbor:",toarray"`
-	Number    uint64
-	Registrar identity.UUID
-}
-
-// A Round names one write of such a term. The zero value is below all others.
-type Round struct {
-	_      struct{} `cbor:",toarray"`
-	Ballot Ballot
-	Number uint64
-}
-
-// Compare orders rounds.
-func (r Round) Compare(other Round) int {
-	a, b := r.Ballot, other.Ballot
-	return cmp.Or(cmp.Compare(a.Number, b.Number), bytes.Compare(a.Registrar[:], b.Registrar[:]), cmp.Compare(r.Number, other.Number))
-}
-
-// A Register is the last round that a registrar has accepted.
-type Register struct {
-	Round     Round  `cbor:"1,keyasint"`
-	Voters    int    `cbor:"2,keyasint,omitempty"` // How many registrars the leader has counted.
-	Decisions []byte `cbor:"4,keyasint,omitempty"` // Encoded entries.
-	MustHold  bool   `cbor:"5,keyasint,omitempty"` // Decisions may be lost, and not all runs are on hold yet.
-}
 
 // Decided decodes the entries that were agreed on in the last round. mustHold says that decisions may be lost,
 // as when they are unreadable, so queued runs may have run already, and must wait for an operator to release them.
 // Malformed entries are left out.
-func (r Register) Decided() (entries []*Entry, mustHold bool) {
+func Decided(r rounds.Register) (entries []*Entry, mustHold bool) {
 	if len(r.Decisions) > 0 && Unmarshal(r.Decisions, &entries) != nil {
 		return nil, true
 	}
@@ -61,10 +28,10 @@ func (r Register) Decided() (entries []*Entry, mustHold bool) {
 // Register returns the last consensus round that is stored in the file. It is zero if there is none, it is
 // damaged, or the file may have lost its last transaction. Such a file may have forgotten a vote, and so must not count
 // as a member (rule S23 of this package).
-func (s *Store) Register() (r Register) {
+func (s *Store) Register() (r rounds.Register) {
 	s.file.Load().view(func(t *txn) {
 		if t.state.MayLackLast || !unsealWithCRC(t.Bucket(bucketElection).Get(keyRegister), &r) {
-			r = Register{}
+			r = rounds.Register{}
 		}
 	})
 	return r
@@ -84,12 +51,6 @@ func (t *txn) migrate() error {
 	return t.setMeta(metaFormat, Format)
 }
 
-// declaredVersion returns the version of a run with the source [Declared]. That is final, so the top bit beats all other
-// versions. If two registrars declared it at once, the checksum picks one of their entries.
-func declaredVersion(r *journal.Run) uint32 {
-	return 1<<31 | crc32.ChecksumIEEE(fmt.Append(nil, r.Ended.Round(time.Millisecond).UnixMilli(), r.Reason))
-}
-
 // State returns the state under which the run of e is indexed. That is its own state, unless that is open and e has the
 // verdict [Lost]. No upgrade changes such a run, because its version would change, too.
 func (e *Entry) State() string {
@@ -97,22 +58,6 @@ func (e *Entry) State() string {
 		return r.State
 	}
 	return journal.RunLost
-}
-
-// AsLost returns the run of e, which has the verdict [Lost], as users see it.
-func (e *Entry) AsLost() journal.Run {
-	r := e.Record.Run
-	r.Reason = fmt.Sprintf("its node %v has died or was cut off", r.Node)
-	switch {
-	// A run from a backup may have begun since, whatever its state says.
-	case e.Restored:
-		r.Reason += AfterBackup
-	// The run had been given to the node, and was still waiting there.
-	case r.State == journal.RunQueued:
-		r.Reason, r.NeverBegun = "never begun: "+r.Reason, true
-	}
-	r.State = journal.RunLost
-	return r
 }
 
 // roomToCount makes room to index how many bytes each owner uses, in a file that lacks that index. The index could

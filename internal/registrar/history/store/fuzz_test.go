@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/stored/rounds"
 )
 
 // The checksum is right, because a mutation would never get past it.
@@ -38,7 +39,7 @@ func FuzzCommand_yieldsEntriesThatMerge(f *testing.F) {
 		f.Add(Marshal([]*Entry{e, nil, {}, e}))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		decided, _ := Register{Decisions: data}.Decided()
+		decided, _ := Decided(rounds.Register{Decisions: data})
 		logged := Log{Entries: []LogEntry{{Index: 1, Data: data}}}.unapplied()
 		merged := make(map[identity.UUID]*Entry)
 		for _, e := range append(decided, logged...) {

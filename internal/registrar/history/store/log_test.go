@@ -104,7 +104,7 @@ func TestSaveLog_leavesTheOldFormatAfterAFailure(t *testing.T) {
 		describe := func() (text string) {
 			s.file.Load().view(func(tx *txn) { text = fmt.Sprint("format ", tx.meta(metaFormat)) })
 			runs, _ := list(s, journal.RunQuery{Limit: 10})
-			decisions, _ := s.Register().Decided()
+			decisions, _ := Decided(s.Register())
 			return fmt.Sprintf("%s, %d runs, %d decisions, member %d", text, len(runs), len(decisions), s.Log().Member)
 		}
 		limitDisk(s, 1)

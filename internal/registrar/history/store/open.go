@@ -21,7 +21,7 @@ func (s *Store) OpenOn(node identity.UUID, limit int) []*Entry {
 func (s *Store) CancelsFor(node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool) {
 	found, more := s.onNode(cancelKeyword(node), limit)
 	for _, e := range slices.Backward(found) {
-		cancels = append(cancels, e.KeptCancel())
+		cancels = append(cancels, *e.Cancel)
 	}
 	return cancels, more
 }

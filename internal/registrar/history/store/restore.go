@@ -187,7 +187,7 @@ func (s *Store) export(ctx context.Context, yield func(*Entry) error) (Backup, e
 		b.File = identity.UUID{}
 	}
 	// These last changes may not be committed. mustHold says that decisions may be lost, which affects all queued runs.
-	decisions, mustHold := register.Decided()
+	decisions, mustHold := Decided(register)
 	for i, e := range decisions {
 		if e.IsUnbegun() {
 			decisions[i] = e.Held()

@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/stored/rounds"
 )
 
 func TestReadDir_holdsWhatMayHaveBeenDecided(t *testing.T) {
@@ -22,7 +23,7 @@ func TestReadDir_holdsWhatMayHaveBeenDecided(t *testing.T) {
 		decided := identity.New()
 		other := identity.New()
 		file := s.Status().ID
-		register := &Register{Voters: 3, Decisions: Marshal([]*Entry{waiting(decided, 1)}), MustHold: mustHold}
+		register := &rounds.Register{Voters: 3, Decisions: Marshal([]*Entry{waiting(decided, 1)}), MustHold: mustHold}
 		err := s.writeAndApply(t.Context(), []*Entry{waiting(decided, 0), waiting(other, 0)}, func(tx *txn) error {
 			return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, sealWithCRC(register))
 		})
@@ -45,7 +46,7 @@ func TestRestore_hasTheLastDecisionsInAFileOfFormat1(t *testing.T) {
 	s, run := open(t, Config{Dir: t.TempDir()}), waiting(1)
 	canceled := changed(run, func(_ *Entry, r *journal.Run) { r.State = journal.RunCanceled })
 	check(t, s.writeAndApply(t.Context(), []*Entry{run}, func(tx *txn) error {
-		return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, sealWithCRC(Register{Voters: 1, Decisions: Marshal([]*Entry{canceled})}))
+		return must.Get(tx.CreateBucket(bucketElection)).Put(keyRegister, sealWithCRC(rounds.Register{Voters: 1, Decisions: Marshal([]*Entry{canceled})}))
 	}))
 	check(t, s.Close())
 	dir, _ := restoredDir(t, must.Get(os.ReadFile(filepath.Join(s.cfg.Dir, FileName))))

@@ -15,6 +15,8 @@ func (e *Entry) Upgrade() {
 		if owner, isCall := records.CallOwner(e.Note.Owner); isCall {
 			e.Note = callNote(e.Note.ID, owner, e.Note.Data)
 		}
+	case e.Cancel != nil && e.CancelSpan != [25]byte{}:
+		e.Cancel.Span, e.CancelSpan = e.CancelSpan, [25]byte{}
 	case e.Event != nil:
 		if list, data, isSummary := records.Summary(e.Event); isSummary {
 			e.Note = summaryNote(e.ID(), list, e.Event.Time, data)

@@ -10,9 +10,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-// AfterBackup ends the reason of a lost run that was restored.
-const AfterBackup = "; it is known only from a backup, and may have begun or ended since"
-
 // Lose returns an entry that declares the unfinished run e lost. In its reason, how follows the name of the node. ended
 // is zero if the time of the loss is unknown; commands then do not run the job again by themselves.
 //
@@ -25,7 +22,7 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 	switch {
 	// The run is known only from a backup, so it may have ended at any time.
 	case e.Restored:
-		r.Reason += AfterBackup
+		r.Reason += journal.AfterBackup
 		r.Ended = time.Time{}
 	// The state queued may be out of date. If the time of the loss is unknown, the node may have worked on unnoticed.
 	// Also, runs that were handed over or have time limits may start before their node reports that.
