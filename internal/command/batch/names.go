@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 )
 
@@ -12,7 +13,7 @@ var wordBreaks = strings.NewReplacer(" ", "", "_", "", "-", "")
 // plainName returns what all spellings of a column's name have in common. They may differ in letter case, in what is
 // between their words, and in how Unicode writes their accents.
 func plainName(name string) string {
-	return wordBreaks.Replace(strings.ToLower(strings.ToUpper(norm.NFKC.String(name))))
+	return wordBreaks.Replace(cases.Fold().String(strings.ToUpper(norm.NFKC.String(name))))
 }
 
 // setNames gives t the names of its columns. Braces that spell just one of them in another way become its placeholder.

@@ -195,6 +195,15 @@ func TestReadList_letsNoMistakenPlaceholderPassInSilence(t *testing.T) {
 	}
 }
 
+func TestColumns_areFoundInAnyLetterCase(t *testing.T) {
+	t.Parallel()
+	for name, header := range map[string]string{"größe": "GRÖSSE", "strasse": "Straße", "sıra": "SIRA", "οδός": "ΟΔΌΣ"} {
+		if got := outcome(program(withHeader, "{"+name+"}"), "file,"+header+"\na,2\n"); !matches(got, "-- 2") {
+			t.Errorf("{%s} with the column %s:\n%s", name, header, got)
+		}
+	}
+}
+
 func TestColumns_workWhereverPlaceholdersDo(t *testing.T) {
 	t.Parallel()
 	const list = "f,n,e\n\"d/[1]\"\"*.c\",2,\n"
