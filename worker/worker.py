@@ -133,8 +133,7 @@ class Snooze(Exception):
         self.delay = _seconds(delay)
         self._tandem_retry = {"snooze": True, **Retry(self.delay)._tandem_retry}
         super().__init__(  # Only a caller gets this text.
-            "the job has asked to snooze, which only a queued run can do: "
-            "queue the work"
+            "the job has asked to snooze, which only a queued run can do: queue the work"
         )
 
     def __reduce__(self) -> tuple[Any, ...]:
