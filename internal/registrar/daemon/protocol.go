@@ -44,13 +44,18 @@ func (r *registrar) awaitOwnProtocol(ctx context.Context) error {
 		return nil
 	}
 	defer r.serveWaiting()()
-	for logged, seen := "", time.Now(); why != nil || time.Since(seen) < quietFor; why = r.findOtherProtocol(ctx) {
+	return awaitQuiet(ctx, r.cfg.Logger, why, r.findOtherProtocol)
+}
+
+// awaitQuiet waits until look, whose last result is why, has found nobody for quietFor.
+func awaitQuiet(ctx context.Context, log *slog.Logger, why error, look func(context.Context) error) error {
+	for logged, seen := "", time.Now(); why != nil || time.Since(seen) < quietFor; why = look(ctx) {
 		if why != nil {
 			seen = time.Now()
 		}
 		if why != nil && why.Error() != logged {
 			logged = why.Error()
-			LogWaiting(r.cfg.Logger, why)
+			LogWaiting(log, why)
 		}
 		if err := sleep.For(ctx, lookPause); err != nil {
 			return err
