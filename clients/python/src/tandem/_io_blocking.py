@@ -9,7 +9,6 @@ import contextlib
 import contextvars
 import math
 import os
-import queue
 import socket
 import threading
 import time
@@ -158,8 +157,10 @@ class _Thread(threading.Thread):
         self._work, self._variables = work, contextvars.copy_context()
         self.reason = ""
         self._is_canceled = False
-        # An Event is not reentrant, and a finalizer that the garbage collector runs in this thread may sleep, too.
-        self._wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
+        # A cancel unlocks it. An Event would not let a finalizer sleep in this thread, too. And in some versions of
+        # Python, SimpleQueue.get waits for ever if its timeout passes before it has begun to wait.
+        self._until_cancel = threading.Lock()
+        self._until_cancel.acquire()
         self.watchers: set[OnCancel] = set()
 
     def run(self) -> None:
@@ -168,13 +169,15 @@ class _Thread(threading.Thread):
 
     def cancel(self, reason: str) -> None:
         self.reason, self._is_canceled = reason, True
-        self._wakeups.put(None)
+        self._wake()
+
+    def _wake(self) -> None:
+        with contextlib.suppress(RuntimeError):  # It is unlocked already.
+            self._until_cancel.release()
 
     def sleep(self, seconds: float) -> None:
-        if not self._is_canceled:
-            with contextlib.suppress(queue.Empty):
-                self._wakeups.get(timeout=seconds)
-                self._wakeups.put(None)  # This sleep may have interrupted another.
+        if not self._is_canceled and self._until_cancel.acquire(timeout=seconds):
+            self._wake()  # This sleep may have interrupted another.
 
     def check(self) -> None:
         if self._is_canceled:
