@@ -208,6 +208,10 @@ func (w *week) outlastLease() {
 	marked.LeaseMS = int(weekLease)
 	machine := oneOf(w.rand, w.withRole(weekMachine)...)
 	jobs := w.trap(weekWeb, w.withTrap(marked, weekTrap{On: machine.id}))
+	// The jobs that the trap has missed have the short lease, too, and the pause would be a cause to repeat them.
+	w.load.awaitEnds(func(j *weekJob) bool {
+		return j.Order.Task.Trap.Name == jobs[0].Order.Task.Trap.Name && j.ID != jobs[0].ID
+	})
 	paused := []*weekProcess{machine}
 	if !w.isStateless() && w.rand.IntN(3) > 0 {
 		paused = slices.DeleteFunc(w.all(), func(p *weekProcess) bool { return !p.hasServer })
