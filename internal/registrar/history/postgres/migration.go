@@ -97,7 +97,7 @@ func (m migration) apply(ctx context.Context, tx executor, names []string, patie
 			return err
 		}
 	}
-	if err := t.takeOver(ctx, tx); err != nil {
+	if err := t.lockTerm(ctx, tx); err != nil {
 		return err
 	}
 	for _, name := range names[min(t.migration, len(names)):] {
@@ -107,6 +107,13 @@ func (m migration) apply(ctx context.Context, tx executor, names []string, patie
 		}
 		if err != nil {
 			return fmt.Errorf("create or update the tables (%s): %w", name, err)
+		}
+	}
+	// A frozen registrar of the other protocol can then write nothing for the queue. Under a publication, the term can
+	// change only after migration 2.
+	if t.changesProtocol() {
+		if _, err := tx.Exec(ctx, endLeaderTerm); err != nil {
+			return err
 		}
 	}
 	if err := indexIfSmall(ctx, tx); err != nil {

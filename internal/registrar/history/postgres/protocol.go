@@ -59,18 +59,14 @@ func (t tableState) checkProtocol(ctx context.Context, db executor) error {
 	return fmt.Errorf("%w: %w", ErrOtherProtocol, t.build.Check("server "+name, "this process"))
 }
 
-// takeOver ends the last leader term of another protocol, unless that is still in use. A registrar that has only been
-// frozen can then write nothing for the queue, and none begins a term before tx has ended.
-func (t tableState) takeOver(ctx context.Context, tx executor) error {
+// lockTerm fails if the tables are still in use by registrars of another protocol. Otherwise none of those begins a leader
+// term before tx has ended.
+func (t tableState) lockTerm(ctx context.Context, tx executor) error {
 	if !t.changesProtocol() {
 		return nil
 	}
 	if _, err := tx.Exec(ctx, `SELECT FROM tandem_term FOR UPDATE`); err != nil {
 		return err
 	}
-	if err := t.checkProtocol(ctx, tx); err != nil {
-		return err
-	}
-	_, err := tx.Exec(ctx, endLeaderTerm)
-	return err
+	return t.checkProtocol(ctx, tx)
 }
