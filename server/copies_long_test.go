@@ -128,6 +128,7 @@ func (c *copies) remains(stays *server.Server) string {
 }
 
 // notesAndCancels leaves out the segments of the dispatcher. On a busy machine its terms change, and it keeps the last 256.
+// It also leaves out the summaries of cancels, which age with the history, as their events do.
 func (c *copies) notesAndCancels() (n int) {
 	heads := pgtest.Exec(c.t, c.cfg.Database, `SELECT string_agg(encode(head, 'hex'), ' ') FROM tandem_entries WHERE kind NOT IN ('run', 'event')`)
 	for text := range strings.FieldsSeq(heads) {
@@ -136,7 +137,7 @@ func (c *copies) notesAndCancels() (n int) {
 		}
 		data, err := hex.DecodeString(text)
 		noError(c.t, errors.Join(err, store.Unmarshal(data, &head)))
-		if !head.Entry.IsNote(store.NoteSegment) {
+		if !head.Entry.IsNote(store.NoteSegment) && !head.Entry.IsNote(store.NoteCancelSummary) {
 			n++
 		}
 	}
