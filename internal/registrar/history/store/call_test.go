@@ -21,6 +21,8 @@ func TestStore_S25_callsAndRunsDoNotDisplaceEachOther(t *testing.T) {
 			t.Fatal("the history is not full")
 		}
 		flood := fill(t, s, 1000, func() *Entry { return failedCall("alice") })
+		// The calls of one millisecond have no order, so the newest gets its own.
+		flood = append(flood, fill(t, s, 1, func() *Entry { return failedCall("alice") })...)
 		if got := countKept(s, runs); got != before || s.Status().Evicted != evicted {
 			t.Errorf("the calls have left %d of %d runs", got, before)
 		}
