@@ -30,3 +30,21 @@ func TestWithFractions_putsThemAtTheirPlaces(t *testing.T) {
 		t.Errorf("a place after the end gives %s", got)
 	}
 }
+
+func TestReveal_leavesAllButHiddenFractionsAlone(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"", "\"a,1\t,b", "[\t]", "[-\t,1]"} {
+		if got := string(Reveal([]byte(text))); got != text {
+			t.Errorf("%q becomes %q", text, got)
+		}
+	}
+}
+
+func TestHashedForms_areOnlyForWholeFloats(t *testing.T) {
+	t.Parallel()
+	for _, arg := range []string{`[1]`, `[1.5]`, `[1.05]`, `["1.0"]`} {
+		if got := HashedForms([]byte(arg)); got != nil {
+			t.Errorf("%s has the forms %q", arg, got)
+		}
+	}
+}
