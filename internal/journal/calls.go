@@ -52,7 +52,10 @@ func (n *Node) ReportCall(r *RunRecord) {
 // DropCall has the registrars count a failed call that gets no record. It does not wait.
 func (n *Node) DropCall() { n.calls.Drop() }
 
-// deliverCalls sends the failed calls until ctx is done. Then it sends the rest without waiting for answers.
+// callsTimeout is how long a registrar has to confirm a report of failed calls.
+const callsTimeout = 2 * time.Second
+
+// deliverCalls  sends the failed calls until ctx is done. Then it sends the rest without waiting for answers.
 func (n *Node) deliverCalls(ctx context.Context) {
 	var told uint64  // How many of the dropped calls the registrars have counted.
 	var tried uint64 // How many need no report of their own, because they are counted or that has failed.
@@ -101,13 +104,13 @@ func (n *Node) sendCalls(ctx context.Context, r *callReport) (err error) {
 		if ctx.Err() != nil {
 			return n.bus.Publish(subject, "", n.encodeCalls(r, n.bus.MaxPayload()))
 		}
-		limited, stop := lag.WithTimeout(ctx, reportTimeout)
-		_, err = n.bus.Request(limited, subject, n.encodeCalls(r, n.reportRoom()))
+		limited, stop := lag.WithTimeout(ctx, callsTimeout)
+		_, err = n.bus.Request(limited, subject, n.encodeCalls(r, max(oversize.Page, n.bus.MaxPayload())))
 		stop()
 		if err == nil {
 			return nil
 		}
-		_ = sleep.For(ctx, reportTimeout) // The next try is the last if ctx is done.
+		_ = sleep.For(ctx, callsTimeout) // The next try is the last if ctx is done.
 	}
 	return err
 }

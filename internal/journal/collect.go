@@ -35,7 +35,7 @@ type CollectorConfig struct {
 	Call time.Duration
 	// Logger gets the number of missed events. If nil, nothing is logged.
 	Logger *slog.Logger
-	// History gets what should last. If nil, the collector leaves the reports of nodes to other collectors.
+	// History gets what should last. If nil, the collector leaves that to other collectors.
 	History History
 }
 
@@ -192,7 +192,7 @@ func (c *Collector) receive(subject, reply string, data []byte) {
 	if err := decoder.Unmarshal(data, &b); err != nil || b.check(c.subjects.sender(subject)) != nil {
 		return // Only a faulty node sends an invalid batch.
 	}
-	if b.Report != nil || b.Tails != nil || b.Calls != nil {
+	if b.IsGreeting || b.Tails != nil || b.Calls != nil {
 		c.keep(&b, reply)
 		return
 	}

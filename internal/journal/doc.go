@@ -15,9 +15,8 @@
 //
 // For a whole id, the search tries the nodes that events point to before it asks all (internal/hints).
 //
-// A node reports the [RunRecord] of each run until a registrar has stored it ([Node.Report]). A collector passes
-// these reports, and the events of cancels, to its [History]. Nodes ask that history for runs ([Node.FindRuns]). They
-// also leave cancels there for nodes that do not answer ([KeptCancel]), and get their own with each [Receipt].
+// A collector passes the events of cancels to its [History]. Nodes ask that history for runs ([Node.FindRuns]), and it asks
+// them about the progress and the output of their runs ([RunKeeper]).
 //
 // The node runs [Node.Publish] on a goroutine of its own. A collector has one goroutine that asks nodes
 // for their last event, and four that fetch missed events. [Collector.Close] waits for them.

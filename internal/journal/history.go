@@ -17,16 +17,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/link/oversize"
 )
 
-// A History keeps runs and cancels for a [Collector], beyond the life of their nodes. Only StandIn may block.
+// A History keeps cancels, failed calls and output for a [Collector], beyond the life of their nodes. No method may block.
 type History interface {
 	// AddEvent gets each event that is about a cancel, or about the end of a process.
 	AddEvent(e *Event)
-	// AddRun gets what an event says about a run.
-	AddRun(r Run)
-	// AddReport gets a report of node, and calls confirm once it has stored the report.
-	AddReport(node identity.NodeID, r *Report, confirm func())
-	// GiveReceipt gets a report that asks for a receipt. It calls send, unless the history cannot give one now.
-	GiveReceipt(node identity.NodeID, r *Report, send func(Receipt))
+	// Greet learns that node keeps runs, and whether it takes them from the queue.
+	Greet(node identity.NodeID, takesQueued bool)
 	// AddTails gets the last output of the runs of node, and calls confirm once that is stored.
 	AddTails(node identity.NodeID, report []byte, confirm func())
 	// AddCall gets the record of a failed call, possibly twice. source is the same for the calls of one owner and
@@ -34,8 +30,6 @@ type History interface {
 	AddCall(source string, r *RunRecord)
 	// CountDroppedCalls learns that a node has dropped n more records.
 	CountDroppedCalls(n uint64)
-	// StandIn puts a request on a node for the queued runs with an id or an owner, so that a [Locator] finds them.
-	StandIn(id, owner string) error
 }
 
 // A Finder answers the questions of nodes about the history. Each answer takes two seconds at most.
@@ -44,8 +38,6 @@ type Finder interface {
 	Page(q RunQuery) RunList
 	// Record returns the record of a run, or nil and why it may exist nevertheless.
 	Record(id identity.UUID) (r *RunRecord, uncertainty string)
-	// Holder returns a claim of key, or nil.
-	Holder(key Hash) (*Claim, error)
 }
 
 // remember passes on what should last of e.
@@ -54,16 +46,13 @@ func (c *Collector) remember(e *Event) {
 	if h == nil {
 		return
 	}
-	if e.isOfRun() {
-		h.AddRun(e.run())
-	}
 	isOfCancel := e.Wave != (identity.UUID{}) && !e.isPlainClose()
 	if isOfCancel || e.Kind == ProcessStep || e.Kind == ContextAbandoned {
 		h.AddEvent(e)
 	}
 }
 
-// keep passes the report, the tails or the failed calls in b to the history, and answers on the subject reply once that
+// keep passes the greeting, the tails or the failed calls in b to the history, and answers on the subject reply once that
 // has them. The node repeats a batch whose answer is lost.
 func (c *Collector) keep(b *batch, reply string) {
 	h := c.cfg.History
@@ -84,16 +73,8 @@ func (c *Collector) keep(b *batch, reply string) {
 		}
 		h.CountDroppedCalls(b.Calls.Dropped)
 		confirm()
-	case b.Report.Receipt && reply != "":
-		h.GiveReceipt(b.Node, b.Report, func(receipt Receipt) {
-			// A receipt needs all cancels. If they do not fit, the node repeats its report until DeliverCancels has sent them.
-			data := must.Get(encoder.Marshal(receipt))
-			if len(data) <= oversize.Room(reply, c.cfg.Bus.MaxPayload()) {
-				_ = c.cfg.Bus.Publish(reply, "", data)
-			}
-		})
 	default:
-		h.AddReport(b.Node, b.Report, confirm)
+		h.Greet(b.Node, b.Takes)
 	}
 }
 
@@ -101,7 +82,7 @@ func (c *Collector) keep(b *batch, reply string) {
 type NodeRuns struct {
 	RunList
 	Keeps bool // The node can keep runs.
-	Takes bool // See [Report].
+	Takes bool // It takes runs from the queue.
 }
 
 // RunsOf asks a node for the first runs that q selects. With ids, the answer may leave out all others.
@@ -140,14 +121,12 @@ func (c *Collector) IsRunning(ctx context.Context, node, id identity.UUID) (bool
 type HistoryQuestion struct {
 	Runs   *RunQuery     `cbor:"1,keyasint,omitempty"`
 	Record identity.UUID `cbor:"2,keyasint,omitzero"`
-	Key    Hash          `cbor:"3,keyasint,omitzero"`
 }
 
 // A historyAnswer answers a HistoryQuestion. Runs.Doubt also applies to a Record that is missing.
 type historyAnswer struct {
 	Runs   RunList    `cbor:"1,keyasint"`
 	Record *RunRecord `cbor:"2,keyasint,omitempty"`
-	Holder *Claim     `cbor:"3,keyasint,omitempty"`
 }
 
 // maxLookups is how many questions about the history a registrar answers at a time.
@@ -165,11 +144,6 @@ func (c *Collector) ServeHistory(f Finder) (stop func(), err error) {
 			a.Runs = f.Page(*q.Runs)
 		case q.Record != identity.UUID{}:
 			a.Record, a.Runs.Doubt = f.Record(q.Record)
-		case q.Key != Hash{}:
-			var failure error
-			if a.Holder, failure = f.Holder(q.Key); failure != nil {
-				return nil // Another registrar may know.
-			}
 		}
 		for {
 			if data := must.Get(encoder.Marshal(&a)); len(data) <= oversize.Page || !a.Runs.halve() {
@@ -183,6 +157,9 @@ const (
 	historyTimeout = 8 * time.Second // For one question; long enough to replace a connection to a frozen broker.
 	reconnectWait  = 2 * time.Second // How long a question waits for a node that has no connection.
 )
+
+// ErrNoHistory says that the cluster may have no history.
+var ErrNoHistory = errors.New("no registrar answers that keeps a history")
 
 // errHistoryAway says that nobody serves the history just now.
 var errHistoryAway = fmt.Errorf("%w: no registrar answers now", fault.ErrUnreachable)
@@ -275,16 +252,6 @@ func (a *historyAnswer) checkRecord() error {
 		return fmt.Errorf("%w: %s", fault.ErrUnreachable, a.Runs.Doubt)
 	}
 	return fault.ErrNotFound
-}
-
-// FindKey asks one registrar for a claim of key, and returns nil if that one knows none. The answer may be out of date:
-// only a [Claim] decides whether a run may start.
-func (n *Node) FindKey(ctx context.Context, key Hash) (*Claim, error) {
-	a, err := n.askHistory(ctx, HistoryQuestion{Key: key})
-	if err != nil {
-		return nil, fmt.Errorf("ask a registrar for a key: %w", err)
-	}
-	return a.Holder, nil
 }
 
 // HistoryRefusal returns the encoded refusal of a [HistoryQuestion]. It gives why as a doubt, so that the sender does

@@ -73,10 +73,7 @@ func (l *Locator) Serve() (stop func(), err error) {
 		if !IsID(string(id)) {
 			return nil
 		}
-		uncertainty := l.standIn(string(id), "")
-		found := l.find(string(id))
-		found.Doubt = cmp.Or(found.Doubt, uncertainty)
-		return must.Get(encoder.Marshal(found))
+		return must.Get(encoder.Marshal(l.find(string(id))))
 	})
 	if err != nil {
 		return nil, err
@@ -85,10 +82,7 @@ func (l *Locator) Serve() (stop func(), err error) {
 		if identity.CheckName(string(owner)) != nil {
 			return nil
 		}
-		uncertainty := l.standIn("", string(owner))
-		found := l.findOwned(string(owner))
-		found.Doubt = cmp.Or(found.Doubt, uncertainty)
-		return must.Get(encoder.Marshal(found))
+		return must.Get(encoder.Marshal(l.findOwned(string(owner))))
 	})
 	if err != nil {
 		stopIDs()
@@ -113,18 +107,6 @@ func (l *Locator) Serve() (stop func(), err error) {
 }
 
 func (l *Locator) hasHistory() bool { return l.Collector != nil && l.Collector.cfg.History != nil }
-
-// standIn has the history put a request on a node for the queued runs with an id or an owner, so that the search finds
-// them. It returns why that has failed, or "".
-func (l *Locator) standIn(id, owner string) (uncertainty string) {
-	if !l.hasHistory() {
-		return ""
-	}
-	if err := l.Collector.cfg.History.StandIn(id, owner); err != nil {
-		return clip(err.Error())
-	}
-	return ""
-}
 
 // match returns the nodes to ask, the actors that satisfy the predicate, and the reason why the list of nodes
 // may be incomplete, if there is one.

@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/fairbox"
 	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/base/must"
-	"github.com/tandem-actors/tandem/internal/journal/internal/outbox"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/link/oversize"
 	"github.com/tandem-actors/tandem/internal/protocol/calls"
@@ -66,16 +65,7 @@ type Node struct {
 	unflushed atomic.Int64  // Bytes that may not have reached the broker.
 	polled    chan struct{} // Signals that a collector has polled for that number.
 
-	outbox   *outbox.Box            // The letters that no registrar has confirmed yet.
-	greeting atomic.Bool            // Registrars have not been told yet that the node keeps runs.
-	takes    atomic.Bool            // The keeper takes runs from the queue of the registrars.
-	unheard  atomic.Bool            // The last report was not confirmed in time.
-	overdue  atomic.Pointer[letter] // The last one for which PassEnds has waited in vain.
-	receipts receiptTable
-
-	transfers lag.Meter
-	listing   listing
-
+	takes         atomic.Bool // The keeper takes runs from the queue of the registrars.
 	hasMetHistory atomic.Bool // A registrar that keeps a history has answered a question.
 
 	calls     *fairbox.Box[*RunRecord]                    // The failed calls that no registrar has yet.
@@ -101,7 +91,7 @@ type eventRing interface {
 func NewNode(id identity.NodeID) *Node {
 	return &Node{
 		id: id, ring: NewRing[Event](nodeSize, nodeRoutine), polled: make(chan struct{}, 1),
-		outbox: outbox.New(maxOutbox), calls: fairbox.New[*RunRecord](maxCallBytes),
+		calls: fairbox.New[*RunRecord](maxCallBytes),
 	}
 }
 
@@ -166,11 +156,10 @@ func (n *Node) Serve(bus Bus, realm string, search Search) error {
 }
 
 // Publish publishes new events in batches until ctx is done, and then flushes the remaining ones. While the
-// node has no connection, it keeps the events and retries. It also delivers the reports of runs and failed calls.
+// node has no connection, it keeps the events and retries. It also delivers the reports of failed calls.
 func (n *Node) Publish(ctx context.Context) {
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
-	reporting.Go(func() { n.deliver(lag.Watch(ctx, n.transfers.Moved)) })
 	reporting.Go(func() { n.deliverCalls(ctx) })
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -235,8 +224,6 @@ func (n *Node) answer(_, reply string, data []byte) {
 	q.room = oversize.Room(reply, n.bus.MaxPayload())
 	b := &batch{After: q.After}
 	switch {
-	case q.Cancels != nil:
-		n.takeCancels(q.Cancels)
 	case q.Public != nil:
 		b.Public = n.publicAmong(q.Public)
 	case q.CallersOf != "" && n.Callers != nil:

@@ -28,8 +28,8 @@ type RunRecord struct {
 	NoResult bool `cbor:"8,keyasint,omitempty"`
 	// Cut says that the first frame of Output lacks its beginning.
 	Cut bool `cbor:"9,keyasint,omitempty"`
-	// Partial says that the node's report of this state is missing. The record
-	// then has no result and no output. Only registrars set it.
+	// Partial says that the node's whole record of this state is missing. This one
+	// then has no result and no output.
 	Partial bool `cbor:"10,keyasint,omitempty"`
 
 	// Key and Request are those of the run's [Claim], if it has one.
@@ -57,7 +57,7 @@ type RunFrame struct {
 // FrameValue is the Kind of a [RunFrame] whose Data is JSON.
 const FrameValue = 1
 
-// Limits of a [RunRecord]. [Node.Report] leaves out what exceeds them.
+// Limits of a [RunRecord]. [RunRecord.Trim] leaves out what exceeds them.
 const (
 	// Limit (history): Arguments in the record of a run: {bytes}. Larger ones are not shown, and are kept only for the retry
 	// of a run that has not succeeded.
@@ -166,53 +166,12 @@ func oneLine(text string) string {
 	return b.String()
 }
 
-// A Report is what a node asks all registrars to store. An empty one only says that the node keeps runs.
-type Report struct {
-	Records []RunRecord `cbor:"1,keyasint,omitempty"`
-	// Released are claims whose runs have not begun, and never will.
-	Released []Claim `cbor:"2,keyasint,omitempty"`
-	// Quick asks for the answer as soon as lists show the records. Otherwise it comes when they are on disk.
-	Quick bool `cbor:"4,keyasint,omitempty"`
-	// Receipt asks each registrar for a [Receipt].
-	Receipt bool `cbor:"5,keyasint,omitempty"`
-	// Cancels are for other nodes. Only a report with Receipt has some.
-	Cancels []KeptCancel `cbor:"6,keyasint,omitempty"`
-	// Takes says that the node takes runs from the queue of the registrars.
-	Takes bool `cbor:"8,keyasint,omitempty"`
-	// Ends are runs that are over, also of other nodes, without anything private.
-	Ends []Run `cbor:"9,keyasint,omitempty"`
-}
-
-// check validates a report of node, which may be nil, and applies the limits to it.
-func (r *Report) check(node identity.NodeID) error {
-	if r == nil {
-		return nil
+// Check returns an error unless node can have made r. It sets the node, and applies the limits of the history.
+func (r *RunRecord) Check(node identity.NodeID) error {
+	if state := r.Run.State; state == RunUnknown || !slices.Contains(RunStates, state) {
+		return errors.New("a run in a state that no node reports")
 	}
-	for i := range r.Records {
-		record := &r.Records[i]
-		if err := record.Run.check(node); err != nil {
-			return err
-		}
-		if !slices.Contains(RunStates, record.Run.State) || record.Run.State == RunUnknown {
-			return errors.New("a run in a state that no node reports")
-		}
-		record.Partial = false
-		record.Trim()
-	}
-	for i := range r.Ends {
-		end := &r.Ends[i]
-		if !end.IsOver() || !slices.Contains(RunStates, end.State) {
-			return errors.New("the end of a run that is not over")
-		}
-		if err := errors.Join(identity.CheckName(end.Node.Name), end.check(end.Node)); err != nil {
-			return err
-		}
-	}
-	for i := range r.Released {
-		r.Released[i].Node.Name, r.Released[i].Owner = clip(r.Released[i].Node.Name), clip(r.Released[i].Owner)
-	}
-	for i := range r.Cancels {
-		r.Cancels[i].trim()
-	}
-	return nil
+	r.Run.Kept, r.Run.Attached = false, 0 // These would go stale in the store.
+	r.Trim()
+	return r.Run.check(node)
 }

@@ -38,16 +38,12 @@ type Run struct {
 
 	Priority int    `json:"priority,omitempty" cbor:"21,keyasint,omitempty" doc:"Queued runs with a higher priority begin before others of the same owner."`
 	Group    string `json:"group,omitempty" cbor:"22,keyasint,omitempty" doc:"Of the runs of one owner with this text, one works at a time."`
-	// Stored says that the run was queued at the registrars. Node is zero while it waits there, and if it has ended there.
+	// Stored says that the run has waited in the queue. Node is zero while it waits there, and if it has ended there.
 	Stored bool `json:"-" cbor:"23,keyasint,omitempty"`
 	// NeverBegun says that the run is lost, and that no worker can have taken it.
 	NeverBegun bool `json:"-" cbor:"24,keyasint,omitempty"`
 	// Replaced says that a newer run of its group has canceled it.
 	Replaced bool `json:"-" cbor:"25,keyasint,omitempty"`
-	// Unconfirmed says that the store may not have the right State. A node sets it for an end that it could not store; see
-	// [Node.PassEnds]. A registrar sets it in place of the state unknown while such an end may be on its way.
-	Unconfirmed bool `json:"-" cbor:"26,keyasint,omitempty"`
-
 	// LostAfter is the lease that its node enforces: the work is killed when the registrars have not confirmed the run for
 	// that long. Zero means none.
 	LostAfter time.Duration `json:"-" cbor:"27,keyasint,omitempty"`
@@ -114,7 +110,7 @@ func (r *Run) IsOver() bool {
 }
 
 // IsSilent reports whether r is not known to have ended, and its node tells the registrars nothing about it.
-func (r *Run) IsSilent() bool { return r.State == RunUnknown || r.Unconfirmed && !r.IsOver() }
+func (r *Run) IsSilent() bool { return r.State == RunUnknown }
 
 // Verdict describes how r ended. If r has not ended, it returns the state.
 func (r *Run) Verdict() string {

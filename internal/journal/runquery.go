@@ -116,8 +116,7 @@ func (q *RunQuery) List(next func(RunQuery) (RunList, error)) (RunList, error) {
 		all.Runs = append(all.Runs, page.Runs...)
 		all.More = page.More
 		if all.Doubt == "" {
-			all.Doubt, all.Silent = page.Doubt, page.Silent
-			all.IsRefused = page.IsRefused
+			all.Doubt, all.IsRefused = page.Doubt, page.IsRefused
 		}
 		if page.Trimmed && page.Oldest.After(all.Oldest) { // The history has dropped more meanwhile.
 			all.Oldest, all.Trimmed = page.Oldest, true
@@ -137,7 +136,6 @@ type RunList struct {
 	Keepers []identity.NodeID `json:"-" cbor:"4,keyasint,omitempty"` // Some of the nodes that can keep runs.
 	Oldest  time.Time         `json:"oldest,omitzero" cbor:"5,keyasint,omitzero" doc:"How far back the history reaches. Older runs may have existed."`
 	Trimmed bool              `json:"trimmed,omitempty" cbor:"6,keyasint,omitempty" doc:"Whether a limit on the history's age or size has set oldest. Otherwise the history began then."`
-	Silent  identity.NodeID   `json:"silent,omitzero" cbor:"7,keyasint,omitzero" doc:"The node that does not answer, if doubt is about that."`
 	// IsRefused says that the asker may not list these runs, and Doubt why.
 	IsRefused bool `json:"-" cbor:"9,keyasint,omitempty"`
 }

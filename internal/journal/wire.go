@@ -39,11 +39,10 @@ type Bus interface {
 //	tandem.<realm>.api.owned             asks a registrar for the work of an owner
 //	tandem.<realm>.api.work              asks a registrar for all work that runs or waits
 //	tandem.<realm>.api.no-queue          is answered only by a registrar that keeps no queue
-//	tandem.<realm>.api.history           asks a registrar for runs, a record or a key
+//	tandem.<realm>.api.history           asks a registrar for runs or a record
 //	tandem.<realm>.reg.in.queue.<node>   asks the dispatcher of the queue, see package queue
 //	tandem.<realm>.n.<node>.queue        its notices
 //	tandem.<realm>.api.<name>_all        asks all registrars, after the one that got the question was slow
-//	tandem.<realm>.n.<node>.receipts.<id> the receipts of registrars for one report of the node
 type subjects struct{ prefix string }
 
 func newSubjects(realm string) subjects {
@@ -58,9 +57,6 @@ func (s subjects) noQueue() string            { return s.prefix + "api.no-queue"
 func (s subjects) history() string            { return s.prefix + "api.history" }
 func (s subjects) explain() string            { return s.prefix + "api.explain" }
 func (s subjects) batches(node string) string { return s.prefix + "events." + node }
-func (s subjects) receipts(node identity.UUID, id string) string {
-	return s.prefix + "n." + node.String() + ".receipts." + id
-}
 
 func (s subjects) fetch(node identity.UUID) string {
 	return s.prefix + "n." + node.String() + ".events"
@@ -89,15 +85,15 @@ type batch struct {
 	Direct []identity.UUID `cbor:"9,keyasint,omitempty"` // The nodes with a direct connection.
 	// Output answers question.Output.
 	Output []byte `cbor:"8,keyasint,omitempty"`
-	// A batch with a Report has nothing else.
-	Report *Report `cbor:"11,keyasint,omitempty"`
+	// IsGreeting says that the node keeps runs. Such a batch has nothing else, except for Takes.
+	IsGreeting bool `cbor:"24,keyasint,omitempty"`
 	// IsOpener answers a question for a whole ID: the node has started that work, and all of its contexts are on
 	// Callees.
 	IsOpener bool            `cbor:"12,keyasint,omitempty"`
 	Callees  []identity.UUID `cbor:"13,keyasint,omitempty"`
 	// Waiting answers question.Work.
 	Waiting work.List `cbor:"16,keyasint,omitzero"`
-	// Takes is that of a [Report], in answers about runs.
+	// Takes says that the node takes runs from the queue. Greetings and answers about runs have it.
 	Takes bool `cbor:"17,keyasint,omitempty"`
 	// PoolWork answers question.Pools. It has an element for each of Pools.
 	PoolWork []work.Pool `cbor:"18,keyasint,omitempty"`
@@ -124,8 +120,6 @@ type batch struct {
 //
 // If Runs is set, it asks for the runs that the query selects. If Output is set, it asks for the output of
 // that run. IDs limits the answer to these runs.
-//
-// If Cancels is set, it gives the node cancels that were kept for it.
 type question struct {
 	After   uint64 `cbor:"1,keyasint,omitempty"`
 	To      uint64 `cbor:"2,keyasint,omitempty"`
@@ -136,8 +130,6 @@ type question struct {
 	Runs   *RunQuery       `cbor:"5,keyasint,omitempty"`
 	Output identity.UUID   `cbor:"6,keyasint,omitzero"`
 	IDs    []identity.UUID `cbor:"8,keyasint,omitempty"`
-
-	Cancels []KeptCancel `cbor:"10,keyasint,omitempty"`
 
 	// Work, with Running, asks for the contexts and the waiting jobs of Owner, or of everyone.
 	Work bool `cbor:"11,keyasint,omitempty"`
@@ -188,9 +180,6 @@ func (b *batch) check(node string) error {
 		if err := b.Runs.Runs[i].check(b.Node); err != nil {
 			return err
 		}
-	}
-	if err := b.Report.check(b.Node); err != nil {
-		return err
 	}
 	if err := b.Calls.check(); err != nil {
 		return err

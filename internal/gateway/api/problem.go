@@ -60,9 +60,7 @@ func ExplainStart(err error) error {
 		return web.Problemf(http.StatusConflict, CodeKeyRunning, "%v", err).WithHint("repeat the request later to get that run").WithRetry(1)
 	case errors.Is(err, runs.ErrKeyInDoubt):
 		return web.Problemf(http.StatusConflict, CodeKeyInDoubt, "%v", err).WithHint("no run with that id is known; if the work may run twice, use a new key")
-	case errors.Is(err, journal.ErrNoMajority):
-		return NoMajority(err.Error())
-	case errors.Is(err, journal.ErrKeyRefused):
+	case errors.Is(err, runs.ErrKeyRefused):
 		return web.Problemf(http.StatusServiceUnavailable, "key-not-stored", "%v", err).WithRetry(30).
 			WithHint("nothing has begun; try again later, or ask an operator to run tandem check")
 	}

@@ -138,7 +138,7 @@ func (t *try) tree(ctx context.Context) (a runapi.Answer, err error) {
 		return a, err
 	}
 	list, err := t.gw.Runs(ctx, journal.RunQuery{Tree: t.Run, Limit: math.MaxInt32})
-	if err == nil && mayLackRuns(&list) {
+	if err == nil && list.Doubt != "" {
 		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil
 	}
 	for _, run := range slices.Backward(list.Runs) {
@@ -163,7 +163,7 @@ func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
 	switch {
 	case err != nil:
 		return a, err
-	case mayLackRuns(&list):
+	case list.Doubt != "":
 		return runapi.Outage(false, "runs may be missing: %s", list.Doubt), nil
 	}
 	for _, run := range list.Runs {
@@ -175,11 +175,6 @@ func (t *try) list(ctx context.Context) (a runapi.Answer, err error) {
 		a.Cursor = list.Runs[len(list.Runs)-1].ID.String()
 	}
 	return a, nil
-}
-
-// mayLackRuns reports whether queued runs may be missing from list. A silent node hides none.
-func mayLackRuns(list *journal.RunList) bool {
-	return list.Doubt != "" && list.Silent == identity.NodeID{}
 }
 
 func plainRun(r *journal.Run) runapi.Run {

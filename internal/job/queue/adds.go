@@ -33,11 +33,10 @@ type EncodedAdd = cbor.RawMessage
 
 // An Added answers one start of [Adds].
 type Added struct {
-	ID      identity.UUID  `cbor:"1,keyasint,omitzero"`  // That of the run, if this is just as [Add.Queued] says.
-	Run     *journal.Run   `cbor:"2,keyasint,omitempty"` // Otherwise the run, such as that of an earlier start.
-	Refusal Refusal        `cbor:"3,keyasint,omitempty"`
-	Why     string         `cbor:"4,keyasint,omitempty"`
-	Holder  *journal.Claim `cbor:"5,keyasint,omitempty"`
+	ID      identity.UUID `cbor:"1,keyasint,omitzero"`  // That of the run, if this is just as [Add.Queued] says.
+	Run     *journal.Run  `cbor:"2,keyasint,omitempty"` // Otherwise the run, such as that of an earlier start.
+	Refusal Refusal       `cbor:"3,keyasint,omitempty"`
+	Why     string        `cbor:"4,keyasint,omitempty"`
 }
 
 // Queued returns the run of a as the answer to a start has it, unless the dispatcher has added something. Both ends rely
@@ -53,7 +52,7 @@ func (a *Add) Queued() journal.Run {
 
 // answerTo returns what the dispatcher would have answered to add alone.
 func (a *Added) answerTo(add *Add) (Answer, error) {
-	answer := Answer{Run: a.Run, Refusal: a.Refusal, Why: a.Why, Holder: a.Holder}
+	answer := Answer{Run: a.Run, Refusal: a.Refusal, Why: a.Why}
 	if a.Refusal != 0 {
 		return answer, &RefusedError{a.Refusal, a.Why}
 	}

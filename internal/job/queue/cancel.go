@@ -9,7 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// A Cancel cancels the runs that have not begun. It may be repeated with the same id.
+// A Cancel cancels the open runs that its Run, Batch and Owner select. It may be repeated with the same id.
 type Cancel struct {
 	ID       identity.UUID    `cbor:"1,keyasint"`
 	Run      identity.UUID    `cbor:"3,keyasint,omitzero"`
@@ -27,26 +27,22 @@ type Cancel struct {
 	Proof Proof `cbor:"91,keyasint,omitzero"`
 }
 
-// KeptFor returns c in the form that registrars keep for a silent node.
-func (c *Cancel) KeptFor(node identity.NodeID) journal.KeptCancel {
-	return journal.KeptCancel{
-		ID: c.ID, Node: node, Run: c.Run, Batch: c.Batch, Owner: c.Owner,
-		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces, Span: c.Span,
-	}
-}
-
-// FromKept is the reverse of [Cancel.KeptFor].
-func FromKept(c *journal.KeptCancel) *Cancel {
-	return &Cancel{
-		ID: c.ID, Run: c.Run, Batch: c.Batch, Owner: c.Owner,
-		By: c.By, Reason: c.Reason, Kill: c.Kill, Wave: c.Wave, Replaces: c.Replaces, Span: c.Span,
-	}
-}
+// MaxCancels is the most cancels in one [Notice].
+const MaxCancels = 256
 
 // Selects reports whether c applies to r.
 func (c *Cancel) Selects(r *journal.Run) bool {
-	filter := journal.KeptCancel{Run: c.Run, Batch: c.Batch, Owner: c.Owner}
-	return filter.Selects(r)
+	var none identity.UUID
+	if c.Run == none && c.Batch == none && c.Owner == "" {
+		return false // A cancel that names nothing must not select everything.
+	}
+	if c.Run != none && c.Run != r.ID {
+		return false
+	}
+	if c.Batch != none && c.Batch != r.Batch {
+		return false
+	}
+	return c.Owner == "" || journal.IsOwnedBy(r.By, c.Owner)
 }
 
 // Cause returns c as the error that canceled work gets.

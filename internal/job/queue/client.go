@@ -95,15 +95,17 @@ func (e *RefusedError) Unwrap() error {
 		return fault.ErrMisuse
 	case ForeignName:
 		return fault.ErrDenied
-	case NoRoomForKey:
-		return journal.ErrKeyRefused
 	default:
 		return nil
 	}
 }
 
 // refusalTypes has the labels by which a client knows refusals after a node has passed them on.
-var refusalTypes = map[Refusal]string{UniqueHeld: "unique_held", ForeignName: "foreign_name"}
+var refusalTypes = map[Refusal]string{
+	UniqueHeld: "unique_held", ForeignName: "foreign_name",
+	NoRoomForKey: "no_room_for_key", KeyReused: "key_reused", KeyClaimed: "key_claimed", IDReused: "id_reused", Stopped: "tree_stopped",
+	Starting: "run_starting", Repeated: "run_repeated", Unserved: "queue_unserved",
+}
 
 // ErrorType returns the label of the error for other nodes. Most refusals have none of their own.
 func (e *RefusedError) ErrorType() string { return refusalTypes[e.Refusal] }
@@ -144,10 +146,9 @@ type Client struct {
 	Realm string
 	Node  identity.UUID // The sender. It is zero for a registrar.
 
-	answered    atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
-	hasAnswered atomic.Bool
-	sharing     sharing
-	passed      passedNames
+	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
+	sharing  sharing
+	passed   passedNames
 }
 
 // Ask sends r to the dispatcher, and retries until it gets an answer or askTimeout passes. A refusal is returned as a
@@ -223,7 +224,6 @@ func (c *Client) send(ctx context.Context, r Request, timeout time.Duration) (a 
 	if err != nil {
 		return a, err
 	}
-	c.hasAnswered.Store(true)
 	c.answered.Store(new(time.Now()))
 	return a, nil
 }
@@ -265,13 +265,6 @@ func (c *Client) hasRegistrarWithoutQueue(ctx context.Context) bool {
 	ctx, stop := lag.WithTimeout(ctx, AnswerTimeout)
 	defer stop()
 	return journal.LacksQueue(ctx, c.Bus, c.Realm)
-}
-
-// Claim claims a key for a run that does not pass through the queue. It returns nil if the claim holds, and otherwise
-// the claim that is in its way. The caller sets claim.Attempt, and may repeat the call with it.
-func (c *Client) Claim(ctx context.Context, claim journal.Claim) (holder *journal.Claim, err error) {
-	a, err := c.Ask(ctx, ClaimKey{Claim: &claim})
-	return a.Holder, err
 }
 
 // Status describes the queue. If ctx is done first, the error is [ErrNoDispatcher].
@@ -327,8 +320,8 @@ func (c *Client) Release(ctx context.Context, s Selection) (int, error) {
 	return a.Count, err
 }
 
-// Cancel cancels the selected runs that have not begun. The answer counts those that have ended by it. Nodes still have
-// the others, and must be asked. Those that they return end, too.
+// Cancel cancels the selected runs. The answer counts those that have waited, and so have ended by it. The others keep the
+// cancel until their nodes report their ends.
 func (c *Client) Cancel(ctx context.Context, cancel Cancel) (Answer, error) {
 	return c.askUntilDone(ctx, CancelRuns{Cancel: &cancel})
 }

@@ -159,6 +159,3 @@ func (c *Client) fetchPiece(ctx context.Context, f FetchPiece) (*Piece, error) {
 	}
 	return nil, fmt.Errorf("%w: the servers have yet to store the %v of run %v; try again later", fault.ErrBusy, f.Kind, f.Run)
 }
-
-// HasAnswered reports whether a dispatcher has ever answered c, which proves that the cluster has a store.
-func (c *Client) HasAnswered() bool { return c.hasAnswered.Load() }

@@ -7,7 +7,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-// StoreEnds commits the final records of runs of node, which need not have been queued. It splits them into messages
+// StoreEnds commits the final records of runs of node. It splits them into messages
 // that fit the bus, each with at least one record, and returns how many leading records are stored. After an error, the
 // call may safely be repeated. requeues has the requests of the runs that have snoozed, and may be nil.
 func (c *Client) StoreEnds(ctx context.Context, node identity.NodeID, ends []journal.RunRecord, requeues map[identity.UUID]*Requeue) (stored int, err error) {
@@ -45,4 +45,10 @@ func (x *Exchange) AddEnd(end journal.RunRecord, requeue *Requeue) {
 	if requeue != nil {
 		x.Requeues = append(x.Requeues, *requeue)
 	}
+}
+
+// isEmpty reports whether x neither says nor asks anything about runs.
+func (x *Exchange) isEmpty() bool {
+	items := len(x.Wants) + len(x.States) + len(x.Ended) + len(x.Returned) + len(x.Renew)
+	return items == 0 && !x.IsUnsure && x.Input == nil
 }

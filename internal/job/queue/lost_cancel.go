@@ -53,16 +53,6 @@ func addCancel(r *journal.Run, by identity.ActorID, text string) {
 	}
 }
 
-// CancelsOf returns those of cancels that select r.
-func CancelsOf(r *journal.Run, cancels []journal.KeptCancel) (found []*Cancel) {
-	for i := range cancels {
-		if cancels[i].Selects(r) {
-			found = append(found, FromKept(&cancels[i]))
-		}
-	}
-	return found
-}
-
 // oldest returns the oldest of cancels, or nil. It skips those that are nil or in nobody's name.
 func oldest(cancels []*Cancel) (first *Cancel) {
 	for _, c := range cancels {

@@ -29,15 +29,15 @@ const (
 )
 
 // The field Moves of a run is its version: of two records, the higher one wins in every store. These steps say how far
-// each later record is above that of the [Assignment]. They are fixed, because the node and the dispatcher write
-// without asking each other.
+// each later record is above that of the [Assignment]. They are fixed, so that a fact from a node names its attempt
+// by that field alone.
 const (
 	CancelVersionStep = 1 // A cancel has been noted.
 	ReportVersionStep = 2 // In the reports of the node.
 	ReturnVersionStep = 3 // The node has returned it.
 )
 
-// An Answer answers a [Request]. Keys 13 and 15 are retired.
+// An Answer answers a [Request]. Keys 13, 15 and 16 are retired.
 type Answer struct {
 	Refusal Refusal `cbor:"1,keyasint,omitempty"`
 	Why     string  `cbor:"2,keyasint,omitempty"` // The text of the refusal.
@@ -49,7 +49,6 @@ type Answer struct {
 	OnTheirWay int             `cbor:"12,keyasint,omitempty"` // How many runs that a Cancel selects may be on their way to nodes.
 	Recalled   []identity.UUID `cbor:"70,keyasint,omitempty"` // Those of them that may be prefetched. They end when they return.
 	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part or the piece.
-	Holder     *journal.Claim  `cbor:"16,keyasint,omitempty"` // The claim of the key for another run.
 
 	Added []Added `cbor:"90,keyasint,omitempty"` // After Adds.
 
@@ -59,7 +58,9 @@ type Answer struct {
 
 	Assigned []Assignment `cbor:"7,keyasint,omitempty"`
 	Left     []int        `cbor:"8,keyasint,omitempty"`  // For each Want, roughly how many more runs could begin now.
-	Unbegun  []Return     `cbor:"14,keyasint,omitempty"` // As in a [Notice], if the node is unsure.
+	Unbegun  []Return     `cbor:"14,keyasint,omitempty"` // The runs of an unsure node that it has not reported as begun.
+	Session  Session      `cbor:"34,keyasint,omitzero"`  // After an Exchange with Seen.
+	Cancels  []Cancel     `cbor:"35,keyasint,omitempty"` // For the attempts of Exchange.States that have been called lost.
 	Position *Position    `cbor:"31,keyasint,omitempty"` // Of the commit that has Assigned.
 
 	Over      []identity.UUID `cbor:"21,keyasint,omitempty"` // The runs of Exchange.Renew and Exchange.Input that the node no longer has.
@@ -93,12 +94,15 @@ const (
 	Invalid                         // The request is wrong.
 	NoRoomForKey                    // Idempotency keys have used up their share of the store.
 	KeyReused                       // The key belongs to another request.
-	KeyClaimed                      // The key is claimed for a run that the store lacks. The answer has the Holder.
+	KeyClaimed                      // The key is claimed for a run that the store lacks.
 	IDReused                        // The id belongs to a run of another owner, actor or request.
 	StillAnswers                    // The node of a [Gone] has just answered.
 	Stopped                         // The tree, the batch or the owner of the run's parent has been canceled.
 	UniqueHeld                      // An open run of another function has the unique text.
 	ForeignName                     // A joined machine uses the name of a login outside of its jobs.
+	Starting                        // The id or the key belongs to a run that its actor may still refuse.
+	Repeated                        // It belongs to an earlier start, whose run a Lookup gets.
+	Unserved                        // No dispatcher has confirmed a run that bypasses the queue. Only nodes say this.
 )
 
 // isPermanent reports whether every other copy of the same start will be refused, too.
@@ -112,20 +116,28 @@ type Add struct {
 	// Checked says that a node has checked the run against a live actor. Pool describes that actor.
 	Checked bool  `cbor:"3,keyasint,omitempty"`
 	Pool    *Pool `cbor:"4,keyasint,omitempty"`
-	// Key 5 is retired.
+	// Keys 5 and 6 are retired.
 
 	// GoActor, unless it is zero, is a Go actor that has the endpoint. While it lives, further runs need no check.
 	GoActor identity.UUID `cbor:"80,keyasint,omitzero"`
 
-	// Abandoned is the attempt of a claim whose node may have begun the run. The run is only listed, as one of that
-	// node.
-	Abandoned identity.UUID `cbor:"6,keyasint,omitzero"`
+	Way Way `cbor:"7,keyasint,omitempty"`
 
 	// AfterList has the members of the list for which the run waits. A retry may leave them to the store.
 	AfterList []identity.UUID `cbor:"26,keyasint,omitempty"`
 
 	Proof Proof `cbor:"91,keyasint,omitzero"`
 }
+
+// A Way says what an [Add] asks for. Only a run that is queued has Waiting.
+type Way uint8
+
+// The ways.
+const (
+	Enqueue Way = iota
+	AtNode      // The run bypasses the queue, and is stored as assigned to its Node.
+	Lookup      // Nothing is stored. The answer has the run of an earlier start, if there is one.
+)
 
 // Waiting is what a store keeps of a run only until that begins or ends.
 type Waiting struct {
@@ -154,7 +166,7 @@ type Waiting struct {
 
 	Order    int64   `cbor:"8,keyasint,omitempty"`  // The position of the run in its group.
 	Private  bool    `cbor:"9,keyasint,omitempty"`  // Its pool keeps arguments out of the history.
-	Cancel   *Cancel `cbor:"10,keyasint,omitempty"` // It was canceled on its way to a node.
+	Cancel   *Cancel `cbor:"10,keyasint,omitempty"` // Only in stored entries: that of the run, on its way to a node.
 	Released bool    `cbor:"11,keyasint,omitempty"` // It has been on hold.
 
 	IsDelayed    bool          `cbor:"14,keyasint,omitempty"` // It waits for its NotBefore.
@@ -213,11 +225,9 @@ type Subqueue struct {
 // A Notice tells a node what the dispatcher wants of it. It may be lost, and is repeated while it holds.
 type Notice struct {
 	Offers []Offer `cbor:"1,keyasint,omitempty"`
-	// Unbegun are runs that the node has been given a while ago, and has not begun. It returns those that it lacks.
-	Unbegun []Return `cbor:"2,keyasint,omitempty"`
-	Cancels []Cancel `cbor:"3,keyasint,omitempty"`
-	// StandIn asks the node for a request that stands for queued runs, so that a cancel by id or by owner finds them.
-	StandIn *Selection `cbor:"4,keyasint,omitempty"`
+	// Expected are runs that the store has at the node. It returns those that it lacks.
+	Expected []Return `cbor:"2,keyasint,omitempty"`
+	Cancels  []Cancel `cbor:"3,keyasint,omitempty"`
 	// AsksPosition asks for an [Exchange] with Seen, even if the node has nothing else to send.
 	AsksPosition bool `cbor:"10,keyasint,omitempty"`
 	// Recalls asks the node to return the runs of these subqueues that it has prefetched. It is not repeated.
@@ -236,11 +246,15 @@ type Offer struct {
 
 // An Exchange asks for runs, and says what has become of earlier ones. A node has one under way at a time. It does not
 // repeat the Wants of one that has failed.
+//
+// Its records leave out the arguments, which the store has. With NoArgs, the store must not keep those.
 type Exchange struct {
 	Node     identity.NodeID     `cbor:"1,keyasint"`
 	Wants    []Want              `cbor:"2,keyasint,omitempty"`
 	Ended    []journal.RunRecord `cbor:"3,keyasint,omitempty"`
 	Returned []Return            `cbor:"4,keyasint,omitempty"`
+	// States has the attempts that have begun or changed, and the partial ends that the node remembers; see [Session].
+	States []journal.RunRecord `cbor:"8,keyasint,omitempty"`
 	// IsUnsure says that an earlier exchange has failed. It asks which runs the node has been given and has not begun.
 	IsUnsure bool `cbor:"5,keyasint,omitempty"`
 	// Renew has the runs of [Client.Renew]. An exchange with nothing else may be sent at any time.
@@ -255,6 +269,13 @@ type Exchange struct {
 	Requeues []Requeue `cbor:"50,keyasint,omitempty"`
 	// Input is that of [Client.NoteInput].
 	Input *Input `cbor:"51,keyasint,omitempty"`
+}
+
+// A Session tells a node when the dispatcher may lack facts that it has confirmed. When Visit changes, the node sends the
+// states of its open runs again. When Rollback does, it also sends the ends that it remembers.
+type Session struct {
+	Visit    int64 `cbor:"1,keyasint,omitempty"` // It changes with the leader term, and after an absence of the node.
+	Rollback int64 `cbor:"2,keyasint,omitempty"` // Zero unless the store may have gone back before this term.
 }
 
 // A Want asks for runs of a subqueue, for which an actor has reserved workers. Keys 9 and 13 are retired.
@@ -303,7 +324,12 @@ type Return struct {
 	Mismatch *Mismatch `cbor:"60,keyasint,omitempty"` // Nil if the same actor may take it later.
 	// IsBlameless says that the run itself has met no obstacle: its node stops, or has never got it.
 	IsBlameless bool `cbor:"61,keyasint,omitempty"`
+	// IsMissing says that the node knows nothing of the run. If the store has it as begun, it is lost.
+	IsMissing bool `cbor:"62,keyasint,omitempty"`
 }
+
+// AnyVersion is the Version of a [Return] for a run that bypasses the queue, if the answer to its [Add] has not arrived.
+const AnyVersion = -1
 
 // An Assignment gives a run to the node that has asked for it. No other node gets it, unless this one returns it.
 type Assignment struct {

@@ -2,13 +2,12 @@ package queue
 
 import (
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
 // A Request asks the dispatcher for one thing. Its type is its kind:
 //
-//	starting runs    [*Add], [*Adds], [*Part], [ClaimKey], [Join], [*Size], [*Await]
+//	starting runs    [*Add], [*Adds], [*Part], [*Share], [*Size], [*Await]
 //	doing runs       [Declare], [DeclareActors], [*Exchange], [Fetch], [*Gone], [*Loss]
 //	large contents   [*Piece], [FetchPiece]
 //	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]
@@ -26,13 +25,6 @@ type Ping struct{}
 // A Fetch asks for the data of a [Part].
 type Fetch struct{ Part identity.UUID }
 
-// A ClaimKey claims an idempotency key for a run that does not pass through the queue.
-type ClaimKey struct{ Claim *journal.Claim }
-
-// A Join adds a run that starts without the queue to the tree of its parent. If the run has a state, it exists already.
-// The trees of its Ancestors then only wait for it, and do not cancel it.
-type Join struct{ Run *journal.Run }
-
 // A Declare tells the dispatcher about the pools of a node.
 type Declare struct {
 	Pools     []Pool // Nil if the node only repeats its schedules.
@@ -42,7 +34,7 @@ type Declare struct {
 // A DeclareActors tells the dispatcher about the schedules of the Go actors of a node.
 type DeclareActors struct{ Declaration *goworker.Declaration }
 
-// A CancelRuns cancels the selected runs that have not begun.
+// A CancelRuns cancels the selected runs.
 type CancelRuns struct{ Cancel *Cancel }
 
 // A Release lets the selected runs begin that are on hold.
@@ -68,6 +60,8 @@ func IsSample(r Request) bool {
 		return true
 	case *NameQuestion:
 		return true
+	case *Exchange: // It only shows that its node is there.
+		return r.isEmpty()
 	case StatusQuery:
 		return r.IsSample
 	case *Await: // A stored end is final, and the other answers promise nothing.

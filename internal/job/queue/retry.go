@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 
@@ -35,9 +36,14 @@ func AttemptID(run identity.UUID, attempt int) (id identity.UUID) {
 	return id
 }
 
-// A Loss is the word of a registrar that a node has ended, for those of its runs that may be retried.
+// A Loss is the word of a registrar that a node has ended. The attempts that it has are lost.
 type Loss struct {
-	Node identity.UUID   `cbor:"1,keyasint"`
-	Runs []identity.UUID `cbor:"2,keyasint"`
-	How  string          `cbor:"3,keyasint"` // It follows the name of the node in a sentence.
+	Node identity.UUID `cbor:"1,keyasint"`
+	How  string        `cbor:"3,keyasint"` // It follows the name of the node in a sentence.
+}
+
+// ReportLoss returns when the store has no open run of l.Node, and says how many attempts are lost by this call.
+func (c *Client) ReportLoss(ctx context.Context, l Loss) (lost int, err error) {
+	a, err := c.askUntilDone(ctx, &l)
+	return a.Count, err
 }

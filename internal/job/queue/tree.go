@@ -47,21 +47,11 @@ func (c *Client) Tree(ctx context.Context, t Tree) (_ TreeState, canceled int, _
 	return a.Tree, a.Count, err
 }
 
-// Join tells the dispatcher that a run descends from its parent, so that cancels of its ancestors reach it. It is
-// called just before the run starts without the queue. r needs ID, By, Parent and Ancestors, and Join replaces the last
-// two with the dispatcher's values. The refusal [Stopped] means that an ancestor was canceled, and the run must not
-// start.
-func (c *Client) Join(ctx context.Context, r *journal.Run) error {
-	a, err := c.Ask(ctx, Join{Run: r})
-	if err == nil && a.Run != nil {
-		r.Parent, r.Ancestors = a.Run.Parent, a.Run.Ancestors
-	}
-	return err
-}
-
-// Share records that a job has asked for run, which exists already. The trees of that job then wait for run, but do not
-// cancel it. callers ends with that job, or is empty. Unless batch is zero, it waits for run in the same way.
-func (c *Client) Share(ctx context.Context, run *journal.Run, callers journal.Lineage, batch identity.UUID) error {
-	_, err := c.Ask(ctx, Join{Run: &journal.Run{ID: run.ID, By: run.By, State: run.State, Ancestors: callers, Batch: batch}})
-	return err
+// A Share says that a start has got a run which exists already. The trees of its callers then wait for that run, but do
+// not cancel it. So does its batch.
+type Share struct {
+	Run     identity.UUID   `cbor:"1,keyasint"`
+	By      string          `cbor:"2,keyasint"`
+	Callers journal.Lineage `cbor:"3,keyasint,omitempty"` // It ends with the job that has asked, or is empty.
+	Batch   identity.UUID   `cbor:"4,keyasint,omitzero"`  // It is zero unless the run is outside of it.
 }

@@ -6,11 +6,10 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/release"
-	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/runproto/goworker"
 )
 
-// A wireRequest is a [Request] as it is sent: each kind has an optional field. Keys 12, 15 and 50 are retired.
+// A wireRequest is a [Request] as it is sent: each kind has an optional field. Keys 12, 14, 15 and 50 are retired.
 type wireRequest struct {
 	Protocol int              `cbor:"0,keyasint"`
 	Sent     time.Time        `cbor:"1,keyasint"`
@@ -25,13 +24,12 @@ type wireRequest struct {
 	Release  *Selection       `cbor:"10,keyasint,omitempty"`
 	Status   bool             `cbor:"11,keyasint,omitempty"`
 	IsSample bool             `cbor:"13,keyasint,omitempty"`
-	Claim    *journal.Claim   `cbor:"14,keyasint,omitempty"`
 	Adds     *Adds            `cbor:"16,keyasint,omitempty"`
 	Size     *Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID  `cbor:"22,keyasint,omitempty"`
 	Tree     *Tree            `cbor:"23,keyasint,omitempty"`
-	Join     *journal.Run     `cbor:"24,keyasint,omitempty"`
+	Share    *Share           `cbor:"24,keyasint,omitempty"`
 	Loss     *Loss            `cbor:"25,keyasint,omitempty"`
 	Waiters  []Waiter         `cbor:"26,keyasint,omitempty"`
 	Schedule *ScheduleRequest `cbor:"40,keyasint,omitempty"`
@@ -58,12 +56,11 @@ func (r DeclareActors) putInto(w *wireRequest)    { w.Actors = r.Declaration }
 func (r *BatchChange) putInto(w *wireRequest)     { w.Batch = r }
 func (r Release) putInto(w *wireRequest)          { w.Release = new(Selection(r)) }
 func (StatusQuery) putInto(w *wireRequest)        { w.Status = true }
-func (r ClaimKey) putInto(w *wireRequest)         { w.Claim = r.Claim }
 func (r *Size) putInto(w *wireRequest)            { w.Size = r }
 func (r *Gone) putInto(w *wireRequest)            { w.Gone = r }
 func (r Forecast) putInto(w *wireRequest)         { w.Forecast = r }
 func (r *Tree) putInto(w *wireRequest)            { w.Tree = r }
-func (r Join) putInto(w *wireRequest)             { w.Join = r.Run }
+func (r *Share) putInto(w *wireRequest)           { w.Share = r }
 func (r *Loss) putInto(w *wireRequest)            { w.Loss = r }
 func (r Waiters) putInto(w *wireRequest)          { w.Waiters = r }
 func (r *ScheduleRequest) putInto(w *wireRequest) { w.Schedule = r }
@@ -110,9 +107,6 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	if w.Status {
 		all = append(all, StatusQuery{w.IsSample})
 	}
-	if w.Claim != nil {
-		all = append(all, ClaimKey{w.Claim})
-	}
 	if w.Size != nil {
 		all = append(all, w.Size)
 	}
@@ -125,8 +119,8 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	if w.Tree != nil {
 		all = append(all, w.Tree)
 	}
-	if w.Join != nil {
-		all = append(all, Join{w.Join})
+	if w.Share != nil {
+		all = append(all, w.Share)
 	}
 	if w.Loss != nil {
 		all = append(all, w.Loss)

@@ -182,7 +182,7 @@ func (r AfterReader) search(ctx context.Context, a *attempt.Awaited) ([]identity
 // listEnded is [Client.List], but fails if the list may lack a run that has ended.
 func (r AfterReader) listEnded(ctx context.Context, q journal.RunQuery) (journal.RunList, error) {
 	list, err := r.Client.List(ctx, q)
-	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) { // A silent node hides no run whose end is stored.
+	if err == nil && list.Doubt != "" {
 		err = uncertain.Errorf("runs may be missing: %s", list.Doubt)
 	}
 	return list, err

@@ -100,7 +100,7 @@ func WithoutRepeated(all []journal.Run) []journal.Run {
 // empty, the runs of other owners are left alone.
 //
 // Queued runs are canceled first, so that they do not take the freed workers. Then each round lists the open runs, and
-// sends the cancel to their nodes. For nodes that do not answer, the registrars keep the cancel.
+// sends the cancel to their nodes.
 //
 // If some runs may go on, the error matches [cluster.ErrUnreachable]. It is a [*SilentError] if a node is the reason.
 func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, reason string) (canceled int, err error) {
@@ -111,7 +111,8 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	wave, span := canceltrace.From(ctx).Step(telemetry.ScopeBatch)
 	ctx = telemetry.Extract(ctx, span) // The nodes take the span from their calls.
 	request := BatchCancellation{Batch: batch, Owner: owner, Reason: reason, Kill: c.Kill, Wave: wave}
-	awaitQueue := c.beginQueueCancel(ctx, request.forRegistrars())
+	first := c.beginQueueCancel(ctx, request.forRegistrars())
+	first.awaitHeadStart(ctx)
 	var nodes []identity.NodeID
 	var queueErr, overdue error
 	var tally queue.Answer // Of all answers, also those of nodes.
@@ -136,11 +137,11 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 		// Ask each node once in this round, unless it has already failed to answer. The order does not matter.
 		nodes = slices.DeleteFunc(oldestFirst(nodes), func(n identity.NodeID) bool { return silent[n] })
 		var atNodes queue.Answer
-		atNodes, overdue = c.cancelBatchOn(ctx, nodes, request, silent)
+		atNodes, overdue = c.cancelBatchOn(ctx, nodes, request, first, silent)
 		tally.Add(atNodes)
 		if round == 0 {
 			var stored queue.Answer
-			stored, queueErr = awaitQueue()
+			stored, queueErr = first.wait()
 			tally.Add(stored)
 		}
 		// Leftovers are runs that are still queued, except those assigned to a silent node, which no round would reach.
@@ -172,7 +173,9 @@ func (c Client) CancelBatch(ctx context.Context, batch identity.UUID, owner, rea
 	canceled, err = tally.Count, cmp.Or(err, queueErr)
 	if len(silent) > 0 {
 		what := fmt.Sprintf("%d runs of batch %s were canceled, but others", canceled, journal.Short(batch))
-		kept := c.cancelLater(ctx, what, request.forRegistrars(), slices.Collect(maps.Keys(silent))...)
+		// These nodes may have got further runs since the first request.
+		_, queueErr = c.sendQueueCancel(context.WithoutCancel(ctx), request.forRegistrars())
+		kept := &SilentError{What: what, Node: oldestFirst(slices.Collect(maps.Keys(silent)))[0], Err: queueErr}
 		// If the caller has stopped waiting, the cause of ctx is reported instead.
 		if ctx.Err() == nil {
 			kept.Incomplete = err
@@ -191,19 +194,16 @@ func hasLeftovers(list *journal.RunList, silent map[identity.NodeID]bool) bool {
 
 // cancelBatchOn sends request to the run managers of all nodes at once, and returns what they have canceled. It
 // adds the nodes that fail to silent.
-func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, silent map[identity.NodeID]bool) (sum queue.Answer, overdue error) {
+func (c Client) cancelBatchOn(ctx context.Context, nodes []identity.NodeID, request BatchCancellation, stored *queueCancel, silent map[identity.NodeID]bool) (sum queue.Answer, overdue error) {
 	request.Proof = queue.ProofOf(ctx)
 	var mu sync.Mutex // Guards silent and the results.
 	var wg sync.WaitGroup
 	for _, node := range nodes {
 		wg.Go(func() {
 			manager := c.Node.Internal(door.Key{}).Service(node, Service)
-			done := c.watch.awaitNode(node, "runs of batch "+journal.Short(request.Batch), request.forRegistrars())
+			done := c.watch.awaitNode(node, nodeCancel{"runs of batch " + journal.Short(request.Batch), stored})
 			answer, err := CancelBatch.Call(ctx, manager, request)
 			done()
-			// Pass on to the registrars the final records of runs that the node could not store, so that a crash of the
-			// node cannot undo the cancels.
-			c.Node.Internal(door.Key{}).Journal().PassEnds(ctx, answer.Unstored...)
 			mu.Lock()
 			defer mu.Unlock()
 			sum.Add(queue.Answer{Count: answer.Runs, Ended: answer.Queued})

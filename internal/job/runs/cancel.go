@@ -52,11 +52,8 @@ func (c Client) Cancel(ctx context.Context, run journal.Run, reason string) (jou
 //
 // A run that waits in the queue is canceled there, and never begins.
 //
-// A run that a node has is canceled on that node. If it is unique, or could get back to the queue because it has not begun
-// or has a retry left, the cancel is first stored in the queue, too. If the run moves meanwhile, the cancel follows it.
-//
-// If the node does not answer, the cancel is left with the registrars, which deliver it when the node is back. The
-// error is then a [*SilentError].
+// A run that a node has gets the cancel in the store, and on that node (W12). If the run moves meanwhile, the cancel
+// follows it. If the node does not answer, the error is a [*SilentError].
 //
 // If a Go handler outlasts its grace period, the run stays open, and the error is an [*OverdueError]. If the queue
 // lacks that cancel, the error says so instead, because a crash could undo it.
@@ -68,14 +65,8 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 	defer end()
 	for !run.IsOver() {
 		request.Wave, request.Span = canceltrace.From(ctx).Step(telemetry.ScopeRun)
-		var queueErr, err error
-		if run, queueErr = c.cancelInQueue(ctx, run, &request); run.IsOver() {
-			break
-		}
-		if IsInQueue(&run) { // There is no node to ask.
-			return run, queueErr
-		}
-		if run, err = c.cancelOnNode(ctx, run, request, queueErr); err != nil {
+		var err error
+		if run, err = c.cancelOnce(ctx, run, request); err != nil {
 			return run, err
 		}
 	}
@@ -85,84 +76,67 @@ func (c Client) CancelAs(ctx context.Context, run journal.Run, request Cancellat
 	return run, nil
 }
 
-// cancelOnNode cancels run on the node that has it. Without an error, the returned run is over or has moved elsewhere.
-// If the request may not have arrived, it is left with the registrars, which deliver it when the node is back. queueErr
-// is set if the caller failed to store the cancel in the queue, which may therefore still start or retry the run.
-func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cancellation, queueErr error) (journal.Run, error) {
+// cancelOnce sends request to the dispatcher, and to the node that has run. Without an error, the returned run is over or
+// has moved elsewhere.
+func (c Client) cancelOnce(ctx context.Context, run journal.Run, request Cancellation) (journal.Run, error) {
+	stored := c.beginQueueCancel(ctx, request.forRegistrars())
+	defer stored.abandon()
+	if !IsInQueue(&run) && !needsStore(&run) {
+		return c.cancelOnNode(ctx, run, request, stored)
+	}
+	// Running work on a node that answers must not wait long for a dispatcher.
+	if run.Begun.IsZero() || run.IsSilent() {
+		stored.await(ctx)
+	} else {
+		stored.awaitHeadStart(ctx)
+	}
+	now, err := stored.run()
+	// The stored run does not show the silence of its node.
+	isStillSilent := run.IsSilent() && now.Node == run.Node && !now.IsOver()
+	if err == nil && !isStillSilent {
+		run = now
+	}
+	if run.IsOver() || IsInQueue(&run) {
+		return run, err
+	}
+	return c.cancelOnNode(ctx, run, request, stored)
+}
+
+// needsStore reports whether the end of its work alone would not stop run: it may get back to the queue, or be given to a
+// start with its unique text.
+func needsStore(run *journal.Run) bool {
+	return run.Stored && (run.Begun.IsZero() || run.MayRetry() || run.Unique != "")
+}
+
+// cancelOnNode cancels run on the node that has it, while the dispatcher stores the cancel.
+func (c Client) cancelOnNode(ctx context.Context, run journal.Run, request Cancellation, stored *queueCancel) (journal.Run, error) {
 	what, done := "run "+journal.Short(run.ID), func() {}
 	c.watch.noteRun(&run)
-	if queueErr == nil { // Otherwise the node waits for the queue, too.
-		done = c.watch.awaitNode(run.Node, what, request.forRegistrars())
+	if !needsStore(&run) || stored.isConfirmed() { // Otherwise the node waits for the dispatcher, too.
+		done = c.watch.awaitNode(run.Node, nodeCancel{what, stored})
 	}
 	now, err := c.cancelAt(ctx, run, request)
 	done()
 	if err == nil {
-		// If the node could not store the end, pass it to the registrars.
-		return c.confirmEnd(ctx, now), nil
-	}
-	if errors.As(err, new(*OverdueError)) {
-		if queueErr != nil { // The grace period has passed since that try.
-			_, queueErr = c.cancelInQueue(ctx, run, &request)
-		}
-		if queueErr != nil {
-			return run, &unstoredError{overdue: err, queueErr: queueErr}
-		}
-		return run, err
-	}
-	deliverLater := func() error {
-		return c.cancelLater(ctx, what, request.forRegistrars(), run.Node)
+		return now, nil
 	}
 	isLinkLost := errors.As(err, new(*cluster.LinkLost))
-	if isLinkLost && queueErr != nil {
-		_ = deliverLater() // The run may still begin on another node, so the caller must cancel again in any case.
-		return run, queueErr
-	}
-	if isLinkLost && run.IsSilent() { // The registrars cannot reach the node either, so they have no news of the run.
-		return run, deliverLater()
-	}
+	isOverdue := errors.As(err, new(*OverdueError))
+	hasNoNews := isOverdue || isLinkLost && run.IsSilent() // The registrars cannot reach such a node either.
 	// If the request failed because the run moved or ended, relocate updates run.
-	if c.relocate(ctx, &run, err) {
+	if !hasNoNews && c.relocate(ctx, &run, err) {
 		return run, nil
 	}
-	// The run's node no longer reports on it, but had offered it to the node To, where it may have begun.
-	isInTransit := run.IsSilent() && run.To != identity.NodeID{}
-	if isLinkLost || isInTransit {
-		return run, deliverLater()
+	_, queueErr := stored.wait()
+	if queueErr != nil && isOverdue && needsStore(&run) {
+		if _, queueErr = c.sendQueueCancel(ctx, request.forRegistrars()); queueErr != nil { // The grace period has passed since.
+			return run, &unstoredError{overdue: err, queueErr: queueErr}
+		}
 	}
-	if ctx.Err() != nil {
-		_ = deliverLater() // The caller has stopped waiting, perhaps before the request arrived.
+	if isLinkLost {
+		return run, &SilentError{What: what, Node: run.Node, Err: queueErr}
 	}
 	return run, err
-}
-
-// errMayRetry says that the cancel of a run with retries or a unique text is not known to be stored.
-var errMayRetry = &refusalError{"the run may be retried, or given to a request with its unique text, because the registrars have not confirmed its cancel; cancel again later", cluster.ErrUnreachable}
-
-// cancelInQueue stores the cancel in the queue, so that run neither begins, nor is retried, nor is given to a start with
-// its unique text. It returns the run's new state. It skips a run to which none of that can happen.
-func (c Client) cancelInQueue(ctx context.Context, run journal.Run, request *Cancellation) (journal.Run, error) {
-	hasBegun := !run.Begun.IsZero()
-	isQueueDone := hasBegun && !run.MayRetry() && run.Unique == ""
-	if !run.Stored || isQueueDone {
-		return run, nil
-	}
-	// The work is running on a node that answers. Its cancel comes next, and must not wait long for a dispatcher.
-	if hasBegun && !run.IsSilent() {
-		var stop context.CancelFunc
-		ctx, stop = context.WithTimeoutCause(ctx, headStart, errMayRetry)
-		defer stop()
-	}
-	a, err := c.sendQueueCancel(ctx, request.forRegistrars())
-	switch {
-	case err != nil:
-		return run, err
-	case a.Run == nil:
-		return run, errNoRunInAnswer
-	// The run is still on its silent node. Keep the caller's state, because the stored one does not show the silence.
-	case run.IsSilent() && a.Run.Node == run.Node && !a.Run.IsOver():
-		return run, nil
-	}
-	return *a.Run, nil
 }
 
 // cancelAt sends request to the manager of run, and waits for the end of the work. It tries once more after a lost

@@ -1,21 +1,19 @@
 package runs
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// sendQueueCancel asks the dispatcher to cancel the selected runs that have not begun. It fills in the ids and the
+// sendQueueCancel asks the dispatcher to cancel the selected runs. It fills in the ids and the
 // canceller. After an error, these runs may still begin.
 func (c Client) sendQueueCancel(ctx context.Context, cancel queue.Cancel) (queue.Answer, error) {
 	a, err := c.queueClient().Cancel(ctx, c.stamp(ctx, cancel, telemetry.ScopeRun))
@@ -28,69 +26,81 @@ func (c Client) sendQueueCancel(ctx context.Context, cancel queue.Cancel) (queue
 	return a, &refusalError{fmt.Sprintf("queued runs may still begin: %v; cancel again later", err), cluster.ErrUnreachable}
 }
 
-// CancelQueued cancels the queued run that s names. If s names no run, it cancels all queued runs of s.Owner. It also
-// reaches runs that nodes took from the queue in the meantime.
-func (c Client) CancelQueued(ctx context.Context, s queue.Selection, request Cancellation) error {
-	c.Kill = request.Kill
-	if s.Run != (identity.UUID{}) {
-		// A stub that looks like a run in the registrars' queue is enough: the dispatcher answers with the real state.
-		_, err := c.CancelAs(ctx, journal.Run{ID: s.Run, State: journal.RunQueued, Stored: true}, request)
-		if errors.As(err, new(*OverdueError)) { // The cancel has arrived.
-			return nil
-		}
-		return err
-	}
-	ctx, end := c.beginAs(ctx, request, telemetry.ScopeOwner)
-	defer end()
-	// The queue cancels the waiting runs. Those that nodes took are then canceled in the canceller's name.
-	cancel := request.forRegistrars()
-	cancel.Owner = s.Owner
-	if _, err := c.sendQueueCancel(ctx, cancel); err != nil {
-		return err
-	}
-	_, err := c.cancelAssigned(ctx, s.Owner, request)
-	return err
-}
-
-// headStart is how long a cancel of many runs gives the dispatcher before it turns to the nodes. Queued runs would take
+// headStart is how long a cancel gives the dispatcher before it turns to the nodes. Queued runs would take
 // the workers that it frees, but running work must not wait for a dispatcher that is away.
 const headStart = time.Second
 
-// beginQueueCancel starts to cancel the selected runs in the queue, and returns when that is done or after headStart,
-// so that the caller can go on to cancel running work. The caller must call wait for the result, and may do so several
-// times.
-func (c Client) beginQueueCancel(ctx context.Context, cancel queue.Cancel) (wait func() (queue.Answer, error)) {
-	var a queue.Answer
-	var err error
-	var canceling sync.WaitGroup
-	early, done := context.WithTimeout(ctx, headStart)
-	canceling.Go(func() {
-		defer done()
-		a, err = c.sendQueueCancel(ctx, cancel)
+// A queueCancel is a cancel on its way to the dispatcher. It goes on when its caller stops waiting, because it may be the only
+// one that reaches a node.
+type queueCancel struct {
+	sending sync.WaitGroup
+	stop    context.CancelFunc
+	done    chan struct{} // Closed when answer and err are set.
+	answer  queue.Answer
+	err     error
+}
+
+// beginQueueCancel sends cancel to the dispatcher. The caller must call wait or abandon.
+func (c Client) beginQueueCancel(ctx context.Context, cancel queue.Cancel) *queueCancel {
+	q := &queueCancel{done: make(chan struct{})}
+	ctx, q.stop = context.WithCancel(context.WithoutCancel(ctx))
+	q.sending.Go(func() {
+		defer close(q.done)
+		defer q.stop()
+		q.answer, q.err = c.sendQueueCancel(ctx, cancel)
 	})
-	<-early.Done()
-	return func() (queue.Answer, error) {
-		canceling.Wait()
-		return a, err
+	return q
+}
+
+// wait returns the result. Each try has a deadline.
+func (q *queueCancel) wait() (queue.Answer, error) {
+	q.sending.Wait()
+	return q.answer, q.err
+}
+
+// abandon gives up a cancel whose result no longer matters.
+func (q *queueCancel) abandon() {
+	q.stop()
+	q.sending.Wait()
+}
+
+// await returns when q has its result, or ctx is done.
+func (q *queueCancel) await(ctx context.Context) {
+	select {
+	case <-q.done:
+	case <-ctx.Done():
 	}
 }
 
-// cancelAssigned cancels the runs of owner that nodes have got from the queue and that still go on, and returns their
-// ids. A search for running work misses those that have left the queue but have not started yet.
-func (c Client) cancelAssigned(ctx context.Context, owner string, request Cancellation) (ids []identity.UUID, err error) {
-	list, err := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunQueued + "," + journal.RunRunning, Limit: math.MaxInt32})
-	if err != nil {
-		return nil, fmt.Errorf("runs that have left the queue may go on: %w", err)
+// awaitHeadStart is await for at most headStart.
+func (q *queueCancel) awaitHeadStart(ctx context.Context) {
+	ctx, stop := context.WithTimeout(ctx, headStart)
+	defer stop()
+	q.await(ctx)
+}
+
+var errUnconfirmed = &refusalError{"the registrars have not confirmed the cancel; cancel again later", cluster.ErrUnreachable}
+
+// result is like wait, but fails while the answer is due.
+func (q *queueCancel) result() (queue.Answer, error) {
+	select {
+	case <-q.done:
+		return q.answer, q.err
+	default:
+		return queue.Answer{}, errUnconfirmed
 	}
-	for _, run := range list.Runs {
-		// Stored says that the run was queued at the registrars.
-		if run.Stored && !IsInQueue(&run) {
-			request.ID = run.ID
-			if _, err := c.CancelAs(ctx, run, request); err != nil && !errors.As(err, new(*OverdueError)) {
-				return ids, err
-			}
-			ids = append(ids, run.ID)
-		}
+}
+
+func (q *queueCancel) isConfirmed() bool {
+	_, err := q.result()
+	return err == nil
+}
+
+// run returns the stored state of the one run that q is about, if that has arrived.
+func (q *queueCancel) run() (journal.Run, error) {
+	a, err := q.result()
+	if a.Run == nil {
+		return journal.Run{}, cmp.Or[error](err, errNoRunInAnswer)
 	}
-	return ids, nil
+	return *a.Run, nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
-	"github.com/tandem-actors/tandem/telemetry"
 )
 
 // A node answers a cancel only when the work has ended, so a frozen node looks like a job that cleans up. This file
@@ -34,8 +33,17 @@ var (
 
 // A nodeCancel is the part of a cancel that goes to one node.
 type nodeCancel struct {
-	what   string // The runs, for a [SilentError].
-	cancel queue.Cancel
+	what   string       // The runs, for a [SilentError].
+	stored *queueCancel // Nil if the cancel is known to be stored.
+}
+
+// silentError says that node holds up the cancel, and whether that is stored.
+func (n nodeCancel) silentError(node identity.NodeID) error {
+	failure := &SilentError{What: n.what, Node: node}
+	if n.stored != nil && !n.stored.isConfirmed() {
+		failure.Incomplete = errors.New("the servers have not confirmed that they keep the cancel for it")
+	}
+	return failure
 }
 
 // A cancelWatch knows what one call of [Client.Stop] waits for. While it knows of nothing else, that is the registrars.
@@ -46,7 +54,6 @@ type cancelWatch struct {
 
 	mu      sync.Mutex
 	nodes   map[identity.NodeID]nodeCancel // Those whose answers are due.
-	kept    map[identity.NodeID]bool       // Those for which the watch has left the cancel with the registrars.
 	since   map[identity.NodeID]time.Time  // When those that have missed a question began to be silent.
 	others  int                            // How many waits with a limit of their own are open.
 	tree    journal.RunQuery               // Selects the open runs of the tree, once its cancel is stored.
@@ -64,8 +71,8 @@ func (w *cancelWatch) change(f func()) {
 }
 
 // awaitNode notes that the cancel waits for node, until done is called.
-func (w *cancelWatch) awaitNode(node identity.NodeID, what string, cancel queue.Cancel) (done func()) {
-	w.change(func() { w.nodes[node] = nodeCancel{what, cancel} })
+func (w *cancelWatch) awaitNode(node identity.NodeID, part nodeCancel) (done func()) {
+	w.change(func() { w.nodes[node] = part })
 	return func() { w.change(func() { delete(w.nodes, node) }) }
 }
 
@@ -89,7 +96,7 @@ func (w *cancelWatch) noteRun(run *journal.Run) {
 
 // searchTime returns how long a search may take that only completes what is known already.
 func (w *cancelWatch) searchTime() time.Duration {
-	if w == nil || w.limit == 0 {
+	if w == nil {
 		return briefSearch
 	}
 	return min(briefSearch, w.limit/4)
@@ -103,15 +110,6 @@ func (w *cancelWatch) suspect(node identity.NodeID, asked time.Time) time.Time {
 	return w.since[node]
 }
 
-// suspectsOf returns those of nodes that have missed their last question.
-func (w *cancelWatch) suspectsOf(nodes map[identity.NodeID]nodeCancel) map[identity.NodeID]nodeCancel {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	suspects := maps.Clone(nodes)
-	maps.DeleteFunc(suspects, func(node identity.NodeID, _ nodeCancel) bool { return w.since[node].IsZero() })
-	return suspects
-}
-
 // clear ends the suspicion against the probed nodes that are not silent.
 func (w *cancelWatch) clear(probed, silent map[identity.NodeID]nodeCancel) {
 	w.mu.Lock()
@@ -121,16 +119,6 @@ func (w *cancelWatch) clear(probed, silent map[identity.NodeID]nodeCancel) {
 			delete(w.since, node)
 		}
 	}
-}
-
-// hasKept reports whether the watch has left the cancel for node with the registrars.
-func (w *cancelWatch) hasKept(node identity.NodeID) (isKept bool) {
-	if w == nil {
-		return false
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.kept[node]
 }
 
 // state returns what the cancel waits for, and for how long that has been the registrars alone.
@@ -149,9 +137,12 @@ func openRunsOf(tree *queue.Tree) journal.RunQuery {
 
 // watched returns a client whose cancel is watched until stop is called.
 func (c Client) watched(ctx context.Context, o *Order) (_ Client, stop func()) {
+	if o.MaxSilence == 0 {
+		return c, func() {}
+	}
 	c.watch = &cancelWatch{
 		begun: time.Now(), changed: time.Now(), limit: o.MaxSilence, nodes: make(map[identity.NodeID]nodeCancel),
-		kept: make(map[identity.NodeID]bool), since: make(map[identity.NodeID]time.Time),
+		since: make(map[identity.NodeID]time.Time),
 	}
 	ctx, end := context.WithCancel(context.WithoutCancel(ctx)) // A call of a frozen node outlasts ctx.
 	var watching sync.WaitGroup
@@ -167,29 +158,26 @@ func (c Client) watched(ctx context.Context, o *Order) (_ Client, stop func()) {
 }
 
 // awaitSilence returns an error that names the party which holds up the cancel, a little before that has been silent for
-// limit. With a limit of zero, it returns only when ctx is done. In both cases, it leaves the cancel with the registrars
-// for each node that misses a probe, because this process may end before the node counts as lost.
+// limit. It returns nil when ctx is done.
 func (c Client) awaitSilence(ctx context.Context, limit time.Duration) error {
-	step := min(watchStep, cmp.Or(limit/8, watchStep))
+	step := min(watchStep, limit/8)
 	for sleep.For(ctx, step) == nil {
 		nodes, tree, atRegistrars := c.watch.state()
 		isStored := tree.Tree != identity.UUID{}
-		if limit > 0 && atRegistrars >= limit*3/4 {
+		if atRegistrars >= limit*3/4 {
 			if isStored {
 				return errStoreSilentLater
 			}
 			return errStoreSilent
 		}
-		if limit > 0 && isStored && len(nodes) == 0 {
+		if isStored && len(nodes) == 0 {
 			c.addNodesOf(ctx, tree, nodes, max(4*step, limit/2))
 		}
-		// The registrars have waited for these nodes already, so their cancel is kept without a probe.
-		c.keepFor(ctx, c.watch.suspectsOf(nodes), 2*step)
 		begun := time.Now()
 		silent := c.findSilent(ctx, nodes, max(2*step, limit/4))
-		for node, failure := range c.keepFor(ctx, silent, 2*step) {
-			if since := c.watch.suspect(node, begun); limit > 0 && time.Since(since) >= limit*5/8 {
-				return failure
+		for node, part := range silent {
+			if time.Since(c.watch.suspect(node, begun)) >= limit*5/8 {
+				return part.silentError(node)
 			}
 		}
 		c.watch.clear(nodes, silent)
@@ -228,35 +216,4 @@ func (c Client) findSilent(ctx context.Context, nodes map[identity.NodeID]nodeCa
 	}
 	probes.Wait()
 	return silent
-}
-
-// keepFor leaves the cancel with the registrars for those of nodes that need it, and returns the error for each node.
-func (c Client) keepFor(ctx context.Context, nodes map[identity.NodeID]nodeCancel, timeout time.Duration) map[identity.NodeID]*SilentError {
-	if ctx.Err() != nil { // The cancel has ended during the probes.
-		return nil
-	}
-	ctx, stop := context.WithTimeout(ctx, timeout)
-	defer stop()
-	failures := make(map[identity.NodeID]*SilentError)
-	var cancels []journal.KeptCancel
-	var needy []identity.NodeID
-	for node, part := range nodes {
-		failures[node] = &SilentError{What: part.what, Node: node}
-		selectsRuns := cmp.Or(part.cancel.Run, part.cancel.Batch) != identity.UUID{}
-		if selectsRuns && !c.watch.hasKept(node) {
-			stamped := c.stamp(ctx, part.cancel, telemetry.ScopeRun)
-			cancels = append(cancels, stamped.KeptFor(node))
-			needy = append(needy, node)
-		}
-	}
-	err := c.Node.Internal(door.Key{}).Journal().KeepCancels(ctx, cancels)
-	c.watch.mu.Lock()
-	defer c.watch.mu.Unlock()
-	for _, node := range needy {
-		c.watch.kept[node] = err == nil
-		if err != nil {
-			failures[node].Incomplete = errors.New("the servers have not confirmed that they keep the cancel for it")
-		}
-	}
-	return failures
 }

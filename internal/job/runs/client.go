@@ -48,7 +48,7 @@ type Client struct {
 	Actors   actorname.Set
 	Endpoint string
 
-	watch *cancelWatch // Nil outside of Stop.
+	watch *cancelWatch // Nil outside of a Stop with MaxSilence.
 	// needsHistory says that the registrars are known to keep a history, even if none serves it now.
 	needsHistory bool
 }

@@ -2,22 +2,19 @@
 // and a [Client] finds and cancels them. The package also has their messages to the nodes.
 //
 // A run is a context that a node holds open in the name of the client that started it. The node that does the
-// work holds it, if that node has a manager (package manager). So the run needs neither the gateway through which
-// it began nor a registrar. The manager numbers the output and holds the latest part of it in memory. Any number of
+// work holds it, if that node has a manager (package manager). So the run goes on without the gateway
+// through which it began, and without a registrar. The manager numbers the output and holds the latest part of it in memory. Any number of
 // readers may attach from any node, and a slow reader delays neither the work nor the other readers.
 //
 // The manager acts under the id of the run, as a gateway does for a request. So every tool that shows, explains
 // or cancels contexts also works for runs.
 //
 // A manager is a service of its node, which HTTP clients cannot call by name. Gateways
-// decide who may do what with a run; nodes trust each other. Managers report each state of a run to the registrars,
-// whose history answers when the manager is gone ([journal.RunRecord]).
+// decide who may do what with a run; nodes trust each other. Managers report each state of a run to the dispatcher
+// (package run). The history answers when the manager is gone ([journal.RunRecord]).
 //
 // A queued run waits in the store of the registrars, and a manager takes it from there when it has a worker. Package
 // dispatch has the rules of that queue.
-//
-// A run that is not queued needs the dispatcher to claim its key or its chosen id, to join a tree, and to renew its
-// lease.
 //
 // [Client.Stop] finds out once what an id names. It tries a job of this gateway, a run, other running work and a batch,
 // in this order.

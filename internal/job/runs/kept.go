@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -20,7 +19,7 @@ import (
 	"github.com/tandem-actors/tandem/telemetry"
 )
 
-// A cancel that cannot reach the node of a run is left with the registrars. They give it to that node when it is back.
+// A cancel stays in the stored run, so it reaches a silent node when that is back.
 
 // A SilentError says that a cancel has not reached some runs, because their node does not answer. It matches
 // [cluster.ErrUnreachable].
@@ -47,22 +46,9 @@ func (e *SilentError) Error() string {
 // Unwrap returns [cluster.ErrUnreachable].
 func (e *SilentError) Unwrap() error { return cluster.ErrUnreachable }
 
-// cancelLater leaves a cancel with the registrars, which deliver it to each of nodes when that is back. It does so even
-// if ctx is done. The result is the error for the user, and what names the runs in it. Its Err is nil if the registrars
-// stored the cancel. nodes must not be empty.
-func (c Client) cancelLater(ctx context.Context, what string, cancel queue.Cancel, nodes ...identity.NodeID) *SilentError {
-	// oldestFirst removes duplicates, so each node gets one copy.
-	var cancels []journal.KeptCancel
-	for _, node := range slices.DeleteFunc(oldestFirst(slices.Clone(nodes)), c.watch.hasKept) {
-		stamped := c.stamp(ctx, cancel, telemetry.ScopeRun)
-		cancels = append(cancels, stamped.KeptFor(node))
-	}
-	return &SilentError{What: what, Node: nodes[0], Err: c.Node.Internal(door.Key{}).Journal().KeepCancels(context.WithoutCancel(ctx), cancels)}
-}
-
 // StopOwner cancels all work of owner, waits for its end, and returns what it has stopped. Queued runs are canceled
-// first, so that they do not take the freed workers. For nodes that do not answer, the cancel is left with the
-// registrars, and the error is a [*SilentError]. It is an [*OverdueError] if a Go handler goes on.
+// first, so that they do not take the freed workers. If the node of a run does not answer, the error is a [*SilentError].
+// It is an [*OverdueError] if a Go handler goes on.
 func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.Target, error) {
 	if identity.CheckName(owner) != nil {
 		// The node rejects the invalid name with the proper error, and cancels nothing.
@@ -70,36 +56,58 @@ func (c Client) StopOwner(ctx context.Context, owner, reason string) ([]journal.
 	}
 	ctx, end := c.BeginCancel(ctx, reason, telemetry.ScopeOwner)
 	defer end()
-	asked := time.Now()
-	awaitQueue := c.beginQueueCancel(ctx, queue.Cancel{Owner: owner, Reason: reason, Kill: c.Kill})
-	// beginQueueCancel waits for at most headStart. If that was not enough, the jobs that end now may still queue runs,
-	// and these may begin.
-	isLate := time.Since(asked) >= headStart
+	stored := c.beginQueueCancel(ctx, queue.Cancel{Owner: owner, Reason: reason, Kill: c.Kill})
+	stored.awaitHeadStart(ctx)
 	stopped, err := c.Node.Internal(door.Key{}).StopOwner(ctx, owner, c.cause(reason))
-	queueAnswer, queueErr := awaitQueue()
-	// Both cancels miss runs that were on their way from the queue to a node, so look for these separately.
-	if queueErr == nil && (queueAnswer.OnTheirWay > 0 || isLate) {
-		var ids []identity.UUID
-		ids, queueErr = c.cancelAssigned(ctx, owner, Cancellation{Reason: reason, Kill: c.Kill})
-		queueAnswer.Ended = append(queueAnswer.Ended, ids...)
+	answer, queueErr := stored.wait()
+
+	// The search for the work may have used up the time. Each list has a deadline.
+	open, listErr := c.listOpen(context.WithoutCancel(ctx), owner)
+	var leftErr error
+	if queueErr == nil {
+		leftErr = c.awaitLeft(ctx, open, reason, &answer, stopped)
+		queueErr = c.countRecalled(ctx, &answer, stopped, reason)
 	}
-	if queueErr == nil && len(queueAnswer.Recalled) > 0 {
-		queueErr = c.countRecalled(ctx, &queueAnswer, stopped, reason)
-	}
-	for _, id := range queueAnswer.Ended {
+	for _, id := range answer.Ended {
 		// A Target with an Opener but no Context describes an accepted request, rather than work in an actor.
 		request := identity.ActorID{Name: owner, UUID: id}
 		stopped = append(stopped, journal.Target{Actor: request, Opener: request})
 	}
-	silentErr := c.cancelSilent(ctx, owner, reason)
 	// This error takes precedence, because it tells the caller whether the cancel will still reach the silent nodes.
-	if errors.As(silentErr, new(*SilentError)) {
-		return stopped, silentErr
+	if i := slices.IndexFunc(open, func(r journal.Run) bool { return r.IsSilent() }); i >= 0 {
+		return stopped, &SilentError{What: "runs of " + owner, Node: open[i].Node, Err: queueErr}
 	}
-	if err != nil || queueErr != nil || silentErr != nil {
-		return stopped, cmp.Or(err, queueErr, silentErr)
+	return stopped, cmp.Or(err, queueErr, listErr, leftErr)
+}
+
+// listOpen returns the open runs of owner.
+func (c Client) listOpen(ctx context.Context, owner string) ([]journal.Run, error) {
+	list, err := ListAll(ctx, c.List, journal.RunQuery{By: owner, Active: true, Limit: math.MaxInt32})
+	return list.Runs, err
+}
+
+// awaitLeft waits for the ends of the runs in open that nodes have, and adds those to a that stopped lacks. A
+// search for running work misses runs on their way to a worker, and those whose Go handlers were abandoned.
+func (c Client) awaitLeft(ctx context.Context, open []journal.Run, reason string, a *queue.Answer, stopped []journal.Target) (overdue error) {
+	isStopped := make(map[identity.UUID]bool)
+	for _, t := range stopped {
+		isStopped[t.Opener.UUID] = true
 	}
-	return stopped, c.cancelOverdue(ctx, owner, reason, stopped)
+	for _, run := range open {
+		if IsInQueue(&run) || run.IsSilent() {
+			continue
+		}
+		_, err := c.Cancel(ctx, run, reason)
+		if errors.As(err, new(*OverdueError)) {
+			overdue = cmp.Or(overdue, err)
+		} else if err != nil {
+			return err
+		}
+		if !isStopped[run.ID] && !queue.IsOverdue(&run) {
+			a.Ended = append(a.Ended, run.ID)
+		}
+	}
+	return overdue
 }
 
 // countRecalled adds the prefetched runs to the answer a that its cancel has ended since, unless stopped has them.
@@ -145,37 +153,6 @@ func (c Client) cause(reason string) (cause error) {
 		cause = cluster.Kill(cause)
 	}
 	return cause
-}
-
-// cancelSilent completes a cancel by owner, which reaches only nodes that answer. It lists the owner's runs on the
-// other, silent nodes, and leaves the cancel with the registrars for these nodes. A failed or incomplete list that
-// shows no such run is asked for again. The result is nil if there are certainly none, and otherwise matches
-// [cluster.ErrUnreachable].
-func (c Client) cancelSilent(ctx context.Context, owner, reason string) error {
-	q := journal.RunQuery{By: owner, Active: true, Limit: math.MaxInt32}
-	ctx = context.WithoutCancel(ctx) // The search for the work may have used up the time. Each list has a deadline.
-	list, err := c.List(ctx, q)
-	isSilent := func(r journal.Run) bool { return r.IsSilent() }
-	if (err != nil || list.Doubt != "") && !slices.ContainsFunc(list.Runs, isSilent) {
-		// ListAll keeps asking for a few seconds, and fails if the list stays incomplete.
-		list, err = ListAll(ctx, c.List, q)
-	}
-	var nodes []identity.NodeID
-	for _, run := range list.Runs {
-		if isSilent(run) {
-			nodes = append(nodes, run.Node)
-		}
-	}
-	if len(nodes) == 0 {
-		return err
-	}
-	silent := c.cancelLater(ctx, "runs of "+owner, queue.Cancel{Owner: owner, Reason: reason, Kill: c.Kill}, nodes...)
-	// Doubt says why the list may be incomplete. That is harmless if the cause is a silent node (list.Silent) for which
-	// the cancel was just left.
-	if list.Doubt != "" && !slices.Contains(nodes, list.Silent) {
-		silent.Incomplete = errors.New("runs may be missing: " + list.Doubt)
-	}
-	return silent
 }
 
 // forRegistrars returns c in the form that registrars keep, without its ids.

@@ -1,15 +1,12 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
@@ -66,27 +63,4 @@ func (c Client) checkOverdue(ctx context.Context, id identity.UUID, reason strin
 		return err
 	}
 	return nil // The caller goes on waiting, and meets any other failure itself.
-}
-
-// cancelOverdue cancels those runs of owner that a search for its work has lost sight of, because their handlers have
-// outlasted their calls. stopped has what that search has found. The error is nil unless one of them goes on.
-func (c Client) cancelOverdue(ctx context.Context, owner, reason string, stopped []journal.Target) (overdue error) {
-	isStopped := make(map[identity.UUID]bool)
-	for _, t := range stopped {
-		isStopped[t.Opener.UUID] = true
-	}
-	list, _ := c.List(ctx, journal.RunQuery{By: owner, States: journal.RunRunning, Limit: math.MaxInt32}) // The caller reports an outage.
-	for _, run := range list.Runs {
-		if !isStopped[run.ID] && !queue.IsOverdue(&run) {
-			continue
-		}
-		_, err := c.Cancel(ctx, run, reason)
-		if errors.As(err, new(*unstoredError)) {
-			return err
-		}
-		if errors.As(err, new(*OverdueError)) {
-			overdue = cmp.Or(overdue, err)
-		}
-	}
-	return overdue
 }

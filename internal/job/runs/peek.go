@@ -57,8 +57,7 @@ func (a Attacher) Peek(ctx context.Context, run journal.Run, v View, r Reader) (
 		// An excerpt reaches up to frame At, and Last is the run's newest frame. Stop at the Last of the first answer,
 		// or a run that keeps printing would never let Peek return. An ended run is read to its end.
 		if to = min(to, excerpt.Last); excerpt.At >= excerpt.Last || excerpt.At >= to && !excerpt.Run.IsOver() {
-			// confirmEnd passes an end that the node could not store to the registrars.
-			return End{Run: a.Client().confirmEnd(ctx, excerpt.Run)}, nil
+			return End{Run: excerpt.Run}, nil
 		}
 		v = View{After: excerpt.At, NoFollow: true, Logs: true}
 	}

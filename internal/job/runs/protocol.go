@@ -34,8 +34,7 @@ const (
 	CancelRun = cluster.Func[Cancellation, journal.Run](work.CancelRunEndpoint)
 	QueueRun  = cluster.Func[StartRequest, journal.Run]("queue")
 	HasLog    = cluster.Func[identity.UUID, bool]("has-log")
-	HasRun    = cluster.Func[identity.UUID, bool]("has-run")      // Also one that its actor may still refuse.
-	StartOnce = cluster.Func[StartRequest, Started]("start-once") // It claims the key first.
+	HasRun    = cluster.Func[identity.UUID, bool]("has-run") // Also one that its actor may still refuse.
 	// CancelBatch reaches only the runs that the node has.
 	CancelBatch = cluster.Func[BatchCancellation, BatchCanceled](work.CancelBatchEndpoint)
 )
@@ -77,13 +76,6 @@ type StartRequest struct {
 	ID    identity.UUID
 	Actor identity.ActorID // A queued run is checked against it, and may go to any actor with its name.
 	Spec  job.Spec
-}
-
-// Started is the answer to a start with a key.
-type Started struct {
-	Run     journal.Run
-	Holder  *journal.Claim      `cbor:",omitempty"` // Nothing has begun, because of this claim.
-	Refused *queue.RefusedError `cbor:",omitempty"` // Or the key was not stored. Refusal is zero if nobody has answered.
 }
 
 // A View says which output a reader wants.
@@ -193,8 +185,7 @@ func (b *BatchCancellation) forRegistrars() queue.Cancel {
 
 // A BatchCanceled is the answer to a BatchCancellation. It comes when the canceled runs have ended.
 type BatchCanceled struct {
-	Runs     int             // How many runs were canceled.
-	Queued   []identity.UUID `cbor:",omitempty"` // Those of them that came from the queue.
-	Unstored []journal.Run   `cbor:",omitempty"` // The ends that the node could not store.
-	Overdue  *OverdueError   `cbor:",omitempty"` // One of the runs that have not ended all the same.
+	Runs    int             // How many runs were canceled.
+	Queued  []identity.UUID `cbor:",omitempty"` // Those of them that came from the queue.
+	Overdue *OverdueError   `cbor:",omitempty"` // One of the runs that have not ended all the same.
 }

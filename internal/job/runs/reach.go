@@ -41,7 +41,7 @@ func (c Client) findRuns(ctx context.Context, q journal.RunQuery) (journal.RunLi
 			}
 		}
 		if list.Doubt == "" {
-			list.Doubt, list.Silent = page.Doubt, page.Silent
+			list.Doubt = page.Doubt
 		}
 		if len(list.Runs) >= limit || !page.More || len(page.Runs) == 0 {
 			break
@@ -100,7 +100,7 @@ func (c Client) countReached(ctx context.Context, q journal.RunQuery) (int, erro
 	ctx, q.Limit = grant.Everywhere(ctx), math.MaxInt32
 	list, err := c.List(ctx, q)
 	// The store has the runs of a silent node, and one such node must not keep all jobs from using batches.
-	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) {
+	if err == nil && list.Doubt != "" {
 		list, err = ListAll(ctx, c.List, q)
 	}
 	if slices.ContainsFunc(list.Runs, func(r journal.Run) bool { return !reach.Has(r.Actor.Name) }) {

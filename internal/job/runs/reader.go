@@ -113,8 +113,7 @@ func (a Attacher) withResult(ctx context.Context, end End) (End, error) {
 const answerGrace = 2 * time.Second
 
 // attachAt streams the output of run from the manager on node to r, and returns the last message. The manager announces
-// large messages, which attachAt accepts when the reader has memory for them. If the node could not store the end of
-// the run, confirmEnd passes it to the registrars first, so that a crash cannot undo an end that the reader has seen.
+// large messages, which attachAt accepts when the reader has memory for them.
 func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journal.Run, request Attachment, r Reader) (end Update, err error) {
 	if ctx.Err() != nil {
 		return end, context.Cause(ctx)
@@ -139,7 +138,7 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 		began = true
 		// checkSame rejects another owner's run with the same id.
 		if err = cmp.Or(context.Cause(ctx), checkSame(&run, &now)); err == nil {
-			err = r.Attached(a.Client().confirmEnd(ctx, now))
+			err = r.Attached(now)
 		}
 		pass := func(ctx context.Context) (Update, error) { return passUpdates(ctx, s, &r, a.Room) }
 		for err == nil {
@@ -156,9 +155,6 @@ func (a Attacher) attachAt(ctx context.Context, node identity.NodeID, run journa
 	_, openErr := AttachRun.Open(opening, manager, request, read)
 	if !began { // Otherwise err says how reading has ended, and the close of the stream adds nothing.
 		return end, openErr
-	}
-	if end.End != nil {
-		end.End.Run = a.Client().confirmEnd(ctx, end.End.Run)
 	}
 	return end, err
 }

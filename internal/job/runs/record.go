@@ -2,14 +2,12 @@ package runs
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -89,24 +87,6 @@ func (d *Details) End(run journal.Run) End {
 		end.Exit = &job.Exit{Status: e.Status, Signal: e.Signal, Leftovers: e.Leftovers}
 	}
 	return end
-}
-
-// confirmEnd is called with each state that a node reports. If the run is over and the node could not store that,
-// confirmEnd passes the end to the registrars, so that a crash of the node does not undo an end that a client saw. It
-// returns run with Unconfirmed cleared.
-func (c Client) confirmEnd(ctx context.Context, run journal.Run) journal.Run {
-	if !run.Unconfirmed || !run.IsOver() {
-		return run
-	}
-	run.Unconfirmed = false
-	public := run
-	// A failure without an exit status has the worker's error text, which must not reach the history if its pool is
-	// private. So that text is left for the node to report.
-	if run.State == journal.RunFailed && run.Exit == nil {
-		public.Reason = "its node has not reported the details"
-	}
-	c.Node.Internal(door.Key{}).Journal().PassEnds(ctx, public)
-	return run
 }
 
 // RecordOf returns the history's record of a new run, without a state, a time and a node. The arguments are left out if

@@ -26,8 +26,6 @@ const (
 	TryRefused
 	// TryUnconfirmed has got no answer, so the run may exist.
 	TryUnconfirmed
-	// TryKeyBusy must wait for another request that holds the idempotency key. The caller limits that wait.
-	TryKeyBusy
 )
 
 // RepeatStart calls try, with a pause between calls, until it is known whether a run has started or ctx is done. All
@@ -47,17 +45,14 @@ func RepeatStart(ctx context.Context, pause time.Duration, try func() (TryResult
 		if result == TryUnconfirmed && unconfirmed == nil {
 			unconfirmed, deadline = err, time.Now().Add(RepeatFor)
 		}
-		// While another request holds the idempotency key, try itself limits the wait. Any other result gets here only
-		// after an unconfirmed try, which set the deadline.
-		isLate := result != TryKeyBusy && time.Now().After(deadline)
-		if isLate || sleep.For(ctx, pause) != nil {
+		if time.Now().After(deadline) || sleep.For(ctx, pause) != nil {
 			return cmp.Or(unconfirmed, err)
 		}
 	}
 }
 
-// An UnconfirmedError says that a run was sent to the registrars or a manager whose answer has not arrived, or that too
-// few registrars list it. The run may exist.
+// An UnconfirmedError says that a run was sent to the registrars or a manager whose answer has not arrived.
+// The run may exist.
 type UnconfirmedError struct {
 	ID  identity.UUID
 	Err error

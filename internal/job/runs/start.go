@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
-	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -45,15 +44,21 @@ func (s Starter) queueClient() *queue.Client {
 //
 // If the run has started, Start returns it even if ctx is done by then. If another run has the [job.Spec.Key], Start
 // returns that one. After an [*UnconfirmedError], the run may exist.
-func (s Starter) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
-	// If a job starts the run, first register the run as its descendant.
-	if err := s.join(ctx, &spec); err != nil {
-		return journal.Run{}, err
-	}
-	run, err := s.startOrFind(ctx, p.ID().Name, &spec, func() (Started, error) { return s.start(ctx, p, spec) })
-	// The answer was lost, but the idempotency key can show that the run has started.
+func (s Starter) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (run journal.Run, err error) {
+	err = awaitKey(ctx, func() error {
+		run, err = s.start(ctx, p, spec)
+		if !errors.Is(err, ErrKeyBusy) {
+			return err
+		}
+		var isFound bool
+		if run, isFound, err = s.lookUp(ctx, p.ID().Name, &spec); isFound {
+			return nil
+		}
+		return cmp.Or(err, ErrKeyBusy) // Without an error, the first run was returned, so the next try may start this one.
+	})
+	// The answer was lost, but the store may show that the run has started.
 	if isUnconfirmed(err) && spec.Key != (journal.Hash{}) {
-		if run, ok, _ := s.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the start stays unconfirmed.
+		if run, ok, _ := s.lookUp(ctx, p.ID().Name, &spec); ok { // Otherwise the start stays unconfirmed.
 			return run, nil
 		}
 	}
@@ -62,7 +67,7 @@ func (s Starter) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (j
 
 // start tries once to start the run. It prefers the manager on the actor's node, so that the run depends on no second
 // node. A manager is the service of a node that keeps runs and their output.
-func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (Started, error) {
+func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
 	run, err := s.startOn(ctx, p.ID().Node, p, spec)
 	if !errors.Is(err, ErrNoManager) {
 		return run, err
@@ -85,28 +90,17 @@ func (s Starter) start(ctx context.Context, p *cluster.Portal, spec job.Spec) (S
 
 // startOn starts the run through the manager on node, the service that keeps runs and their output. The error is
 // ErrNoManager if the node has none, and a *refusalError if it is busy or draining, so that Start may try another.
-func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (started Started, err error) {
+func (s Starter) startOn(ctx context.Context, node identity.NodeID, p *cluster.Portal, spec job.Spec) (journal.Run, error) {
 	me, _ := cluster.Self(ctx)
-	request := StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec}
 	// WithLateMessages accepts an answer that arrives after ctx was canceled, so that a run that has started is still
 	// returned.
 	manager := s.Node.Internal(door.Key{}).Service(node, Service).WithLateMessages()
-	// With an idempotency key, the manager must claim the key first, which StartOnce does.
-	if spec.Key == (journal.Hash{}) {
-		started.Run, err = StartRun.Call(s.forManager(ctx, &spec), manager, request)
-	} else {
-		started, err = StartOnce.Call(s.forManager(ctx, &spec), manager, request)
+	run, err := StartRun.Call(s.forManager(ctx, &spec), manager, StartRequest{ID: me.UUID, Actor: p.ID(), Spec: spec})
+	s.cancelUnanswered(ctx, me.UUID, err)
+	if errors.As(err, new(*cluster.LinkLost)) {
+		return journal.Run{}, &UnconfirmedError{me.UUID, err}
 	}
-	err = queue.FromNode(err)
-	// If ctx was canceled and the node did not answer, leave the cancel with the registrars.
-	s.cancelUnanswered(ctx, node, me.UUID, err)
-	// The run may exist if the answer was lost, or if too few registrars confirmed it, which the state unknown says.
-	if errors.As(err, new(*cluster.LinkLost)) || started.Run.State == journal.RunUnknown {
-		return Started{}, &UnconfirmedError{me.UUID, cmp.Or(err, journal.ErrNoMajority)}
-	}
-	// The run may be over already. If the node could not store that end, pass it to the registrars.
-	started.Run = s.client().confirmEnd(ctx, started.Run)
-	return started, asRefusal(manager, err)
+	return run, asRefusal(manager, queue.FromNode(err))
 }
 
 // forManager returns the ctx for a call that sends spec to a manager. Each call needs an id of its own, because that of ctx
@@ -129,42 +123,18 @@ func asRefusal(manager *cluster.Portal, err error) error {
 	// The run asks to be killed if its node loses the registrars (a lease), and this node cannot enforce that.
 	case refusesLease(manager, err):
 		return job.Refuse(job.CodeNoQueue, err)
-	case queue.IsRefused(err, queue.ForeignName):
-		return job.Refuse(job.CodeNotAllowed, err)
 	}
-	return err
+	return explainRefusal(err)
 }
 
-// cancelUnanswered is called when the start of the run id on node has ended with err. If somebody has canceled the
-// request, and node has not answered, the run may exist. That cancel is then left with the registrars, which deliver it
-// when node is back.
-func (s Starter) cancelUnanswered(ctx context.Context, node identity.NodeID, id identity.UUID, err error) {
+// cancelUnanswered is called when the start of the run id has ended with err. If somebody has canceled the request, and the
+// node has not answered, the store may have the run, and then gets that cancel.
+func (s Starter) cancelUnanswered(ctx context.Context, id identity.UUID, err error) {
 	why, isCanceled := errors.AsType[*cluster.Canceled](context.Cause(ctx))
 	if isCanceled && (errors.As(err, new(*cluster.LinkLost)) || errors.As(err, new(*cluster.TooSlow))) {
-		ctx, end := s.Node.Internal(door.Key{}).CancelTracer().Begin(ctx, *why, telemetry.ScopeRun)
+		ctx, end := s.Node.Internal(door.Key{}).CancelTracer().Begin(context.WithoutCancel(ctx), *why, telemetry.ScopeRun)
 		defer end()
-		cancel := queue.Cancel{Run: id, By: why.Canceller, Reason: why.Reason(), Kill: why.Kill}
-		_ = s.client().cancelLater(ctx, "run "+journal.Short(id), cancel, node) // The client learns from err that the run may exist.
+		cancel := queue.Cancel{Run: id, Owner: s.client().self(ctx).Name, By: why.Canceller, Reason: why.Reason(), Kill: why.Kill}
+		_, _ = s.client().sendQueueCancel(ctx, cancel) // The client learns from err that the run may exist.
 	}
-}
-
-// join registers a run that bypasses the queue as a descendant of its parent job, so that cancels and waits for the
-// parent's tree include it. It fails only if that tree is canceled. Other errors are ignored, because such a run must
-// also start while the dispatcher is away.
-func (s Starter) join(ctx context.Context, spec *job.Spec) error {
-	// No job has started this run.
-	if spec.Parent == (identity.UUID{}) {
-		return nil
-	}
-	me := s.client().self(ctx)
-	run := journal.Run{ID: me.UUID, By: me.Name}
-	// Copy the parent and the ancestors to run. Join replaces them with the dispatcher's values.
-	spec.Relate(&run)
-	ctx, stop := lag.WithTimeout(ctx, joinTimeout)
-	defer stop()
-	if err := s.queueClient().Join(ctx, &run); queue.IsRefused(err, queue.Stopped) {
-		return job.Refuse("", err)
-	}
-	spec.Parent, spec.Ancestors = run.Parent, run.Ancestors
-	return nil
 }

@@ -270,13 +270,13 @@ func (c Client) stopRun(ctx context.Context, o *Order, run journal.Run) (Stopped
 	if overdue, ok := errors.AsType[*OverdueError](err); ok {
 		return Stopped{Work: Work{Kind: KindRun, ID: run.ID}, Run: now, IsEnding: true, Overdue: overdue}, nil
 	}
-	// After a SilentError, the cancel was already left with the registrars.
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.As(err, new(*SilentError)) {
 		if IsInQueue(&now) {
 			return s, markUnreachable(fmt.Errorf("run %s may still begin: the registrars have not confirmed its cancel: %w", journal.Short(run.ID), err))
 		}
 		if !c.isEnding(ctx, o, now) {
-			return s, c.cancelLater(ctx, "run "+journal.Short(run.ID), request.forRegistrars(), now.Node)
+			_, queueErr := c.sendQueueCancel(context.WithoutCancel(ctx), request.forRegistrars()) // This tells whether it is stored.
+			return s, &SilentError{What: "run " + journal.Short(run.ID), Node: now.Node, Err: queueErr}
 		}
 		s.IsEnding = true
 	} else if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/stored"
 	"github.com/tandem-actors/tandem/internal/stored/formats"
@@ -113,9 +114,9 @@ func (r *Addition) Inline(ctx context.Context) *queue.Add {
 var errNoRunInAnswer = &refusalError{"the answer of the registrars lacks the run; try again later", cluster.ErrUnreachable}
 
 // Add sends a run and its idempotency key directly to the dispatcher, which stores them in the queue. If another
-// request holds the key, the result has that request's run, or else its reservation of the key. After an
+// request holds the key, the result is that request's run. After an
 // [*UnconfirmedError], the run may exist.
-func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
+func (s Starter) Add(ctx context.Context, r *Addition) (none journal.Run, _ error) {
 	add, err := s.PrepareAdd(ctx, r)
 	if err != nil {
 		return none, err
@@ -125,16 +126,12 @@ func (s Starter) Add(ctx context.Context, r *Addition) (none Started, _ error) {
 		return none, &UnconfirmedError{r.ID, err}
 	case err == nil && a.Run == nil:
 		return none, &UnconfirmedError{r.ID, errNoRunInAnswer}
-	case a.Refusal == queue.NotAllowed, a.Refusal == queue.ForeignName:
-		return none, job.Refuse(job.CodeNotAllowed, err)
-	// The key was used for a different request, or it led to another owner's run, which must not be shown.
-	case a.Refusal == queue.KeyReused, err == nil && job.Owner(a.Run.By) != job.Owner(r.By):
-		return none, ErrKeyReused
 	case err != nil:
-		// Holder is the reservation of the request that holds the key, or nil if err has another cause.
-		return Started{Holder: a.Holder}, err
+		return none, explainRefusal(err)
+	case job.Owner(a.Run.By) != job.Owner(r.By): // The key has led to another owner's run, which must not be shown.
+		return none, ErrKeyReused
 	default:
-		return Started{Run: *a.Run}, nil
+		return *a.Run, nil
 	}
 }
 

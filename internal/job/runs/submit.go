@@ -33,53 +33,21 @@ func (s Starter) Queue(ctx context.Context, name string, spec job.Spec) (journal
 	if spec.BypassesQueue(name) {
 		return s.startAtEntity(ctx, name, spec)
 	}
-	start := queuedStart{key: s.newKeyWait(name, &spec)}
-	// Repeat the try, with pauses, while its outcome is uncertain or another request holds the idempotency key.
-	err := RepeatStart(ctx, findPause, func() (TryResult, error) { return start.try(ctx, s) })
-	return start.run, err
-}
-
-// A queuedStart is the state of the tries to queue one run.
-type queuedStart struct {
-	key     keyWait
-	adopted identity.UUID // If not zero, the next try uses this id in place of the caller's.
-	run     journal.Run   // The result of the last try.
-}
-
-// try sends the run to the queue once.
-//
-// An earlier request may have reserved the idempotency key for its run, and died before it queued that run. If the run
-// does not appear in time, the next try queues it under the reserved id, q.adopted. That is safe, because the queue
-// accepts an id only once.
-func (q *queuedStart) try(ctx context.Context, s Starter) (TryResult, error) {
-	hasAdopted := q.adopted != identity.UUID{}
-	if hasAdopted {
-		// The identity in ctx determines the id of the run.
-		ctx = s.Node.Internal(door.Key{}).As(ctx, s.client().self(ctx).Name, q.adopted)
-	}
-	answer, err := s.tryQueue(ctx, q.key.actor, *q.key.spec)
-	// isBusy means that another request holds the idempotency key, and its run is not listed yet.
-	run, isBusy, err := q.key.resolve(ctx, &answer, err)
-	q.run = run
-	if isBusy {
-		return TryKeyBusy, err
-	}
-	// This wait for the key is over. A later try gets the full time again, and uses the caller's id.
-	q.key.restart()
-	q.adopted = identity.UUID{}
-	// Holder is the key's reservation. Take its id only if it is for the same request, its run is not stored, and no
-	// node would start that run. If this try already used such an id, its result stands.
-	mayAdopt := !hasAdopted && isBareClaim(answer.Holder) && answer.Holder.Request == q.key.spec.Request
-	switch {
-	case err != nil && mayAdopt:
-		q.adopted = answer.Holder.Run
-		return TryKeyBusy, err
-	case err == nil, isPermanent(err):
-		return TryFinal, err
-	case isUnconfirmed(err):
-		return TryUnconfirmed, err
-	}
-	return TryRefused, err
+	var run journal.Run
+	err := RepeatStart(ctx, findPause, func() (_ TryResult, err error) {
+		err = awaitKey(ctx, func() error {
+			run, err = s.tryQueue(ctx, name, spec)
+			return err
+		})
+		switch {
+		case err == nil, isPermanent(err):
+			return TryFinal, err
+		case isUnconfirmed(err):
+			return TryUnconfirmed, err
+		}
+		return TryRefused, err
+	})
+	return run, err
 }
 
 // isPermanent reports whether err is a fault of the request itself, so that every try of the start fails with it.
@@ -102,27 +70,27 @@ func (s Starter) startAtEntity(ctx context.Context, name string, spec job.Spec) 
 // tryQueue makes one try to add a run to the queue. If the dispatcher does not know the actor or cannot check the run
 // itself, a node with that actor checks and adds the run. If the actor is known but no such node is available, the run
 // is added without the check, so that it can wait for one.
-func (s Starter) tryQueue(ctx context.Context, name string, spec job.Spec) (started Started, err error) {
+func (s Starter) tryQueue(ctx context.Context, name string, spec job.Spec) (run journal.Run, err error) {
 	if err := CheckSpec(&spec); err != nil {
-		return started, err
+		return run, err
 	}
 	me, _ := cluster.Self(ctx)
 	r := Addition{ID: me.UUID, By: me.Name, Actor: name, Spec: spec, Gateway: s.Gateway}
 	if lease.IsEntity(name) {
 		err = AddForEntity(ctx, s.Node, name, &spec, func(isChecked bool) (err error) {
 			r.IsChecked = isChecked
-			started, err = s.Add(ctx, &r)
+			run, err = s.Add(ctx, &r)
 			return err
 		})
-		return started, err
+		return run, err
 	}
-	started, err = s.Add(ctx, &r)
+	run, err = s.Add(ctx, &r)
 	// The refusal AskNode means that the actor is known, but a node must check the run. Unknown is about the actor.
 	isKnown := queue.IsRefused(err, queue.AskNode)
 	if !isKnown && !queue.IsRefused(err, queue.Unknown) {
-		return started, err
+		return run, err
 	}
-	started.Run, err = s.queueThroughNode(ctx, name, spec)
+	run, err = s.queueThroughNode(ctx, name, spec)
 	isUnchecked := errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrDraining) || errors.Is(err, cluster.ErrUnreachable)
 	// After an unconfirmed try, a node may have added the run already.
 	isLeftOver := isKnown && !isUnconfirmed(err) && isUnchecked
@@ -132,7 +100,7 @@ func (s Starter) tryQueue(ctx context.Context, name string, spec job.Spec) (star
 		r.IsChecked = true
 		return s.Add(ctx, &r)
 	}
-	return started, err
+	return run, err
 }
 
 // queueThroughNode asks a manager, the service that looks after a node's runs, to check a run against a live actor with

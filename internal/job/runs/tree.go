@@ -22,7 +22,6 @@ import (
 // This file asks the dispatcher about trees: a run or a job, with all runs that descend from it.
 
 const (
-	joinTimeout  = time.Second            // How long a start without the queue waits for the dispatcher.
 	countTimeout = 500 * time.Millisecond // How long a plain cancel waits for the number of descendants.
 	treePause    = 10 * time.Millisecond  // The first pause of a wait for a tree. It doubles up to silentPause.
 
@@ -86,7 +85,7 @@ func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error)
 	list, err := c.List(grant.Everywhere(ctx), journal.RunQuery{Tree: root.ID, By: job.Owner(root.By), States: strings.Join(failedStates, ","), Limit: maxFailed})
 	// Doubt says why the list may be incomplete. If the cause is a node that does not answer (Silent), no failure is
 	// missed, because that node's runs still count as open.
-	if err == nil && list.Doubt != "" && list.Silent == (identity.NodeID{}) {
+	if err == nil && list.Doubt != "" {
 		err = uncertain.Errorf("runs may be missing: %s", list.Doubt)
 	}
 	return len(list.Runs), err

@@ -186,19 +186,15 @@ func (k *copyKeeper) updateRecord() {
 	}
 }
 
-// keepSweeping removes the stale rows while this copy is the dispatcher, until ctx is done (S6). With a row go the
-// cancels that the store has kept for the return of its node. After a failure, the next round tries again.
+// keepSweeping removes the stale rows while this copy is the dispatcher, until ctx is done (S6). After a failure,
+// the next round tries again.
 func (k *copyKeeper) keepSweeping(ctx context.Context) {
 	for sleep.For(ctx, sweepCopiesEvery) == nil {
 		if !k.r.history.Leads() {
 			continue
 		}
 		for _, c := range k.view.Load().stale {
-			isReleased := c.Node == identity.UUID{}
-			if !isReleased {
-				isReleased, _ = k.r.history.ReleaseNode(ctx, c.Node)
-			}
-			if isReleased && k.table.RemoveCopy(ctx, c.name, staleAfter) == nil {
+			if k.isSettled(ctx, c.Node) && k.table.RemoveCopy(ctx, c.name, staleAfter) == nil {
 				// Log: A copy without state has ended without an orderly stop, and none of its runs is open any more.
 				k.r.cfg.Logger.Info("copy is forgotten", slog.String("name", c.name))
 			}
@@ -228,4 +224,13 @@ func (k *copyKeeper) checkJoined() error {
 	}
 	k.hasJoined.Store(true)
 	return nil
+}
+
+// isSettled reports whether node, which may be zero, is known to have no open run.
+func (k *copyKeeper) isSettled(ctx context.Context, node identity.UUID) bool {
+	if node == (identity.UUID{}) {
+		return true
+	}
+	isBusy, err := k.r.history.HasOpenRuns(ctx, node)
+	return err == nil && !isBusy
 }

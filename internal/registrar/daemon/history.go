@@ -51,7 +51,7 @@ func (r *registrar) startHistory() (err error) {
 		Database: database, Fail: func(err error) { chans.TrySend(r.failed, err) }, Meter: r.storeMeter, Outcomes: r.outcomes, Traces: r.cfg.Traces,
 		Store: store.Config{Dir: r.cfg.StateDir, Age: r.cfg.HistoryAge, Size: r.cfg.HistorySize, Logger: r.cfg.Logger, OnEnd: r.outcomes.Count},
 		Bus:   r.data, Realm: r.cfg.Realm, Self: history.Registrar{Name: r.cfg.Name, ID: r.discovery.Status().ID},
-		Nodes: r.nodes, IsServer: r.isServerFunc(), HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
+		Nodes: r.nodes, HeardAt: r.heardAt, Group: r.group, Actors: r.actors, QueueFor: r.cfg.QueueFor, IsTemporary: r.cfg.IsStateTemporary && database == nil,
 		Machines: r.machinesForQueue(), RefusedNodes: r.discovery.Internal(door.Key{}).RefusedNodes,
 		Fork: enroll.ForkIn(r.cfg.StateDir), Versions: func() map[string]string { return versionsOf(r.discovery.Status()) },
 	})

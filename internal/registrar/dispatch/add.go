@@ -23,14 +23,7 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	// Queuing the run attaches its parts, and this then deletes nothing.
 	defer s.parts.releaseLoose(a.Waiting.Parts...)
 	r := &a.Record.Run
-	if answer, isRepeat := s.keys.findEarlier(a); isRepeat {
-		if answer.Run != nil {
-			s.trees.shareEarlier(r, answer.Run.ID)
-			s.trees.shareWithBatch(r, answer.Run)
-			if answer.Run.Repeats == r.Repeats { // A node may have started it without the queue.
-				s.round.noteRetry(answer.Run)
-			}
-		}
+	if answer, isRepeat := s.answerRepeat(a); isRepeat {
 		return answer
 	}
 	if refused := s.cfg.checkServers(&a.Waiting); refused.Refusal != 0 {
@@ -82,6 +75,23 @@ func (s *queueState) add(a *queue.Add) queue.Answer {
 	return s.accept(a)
 }
 
+// answerRepeat answers a if an earlier start has its key or its id. The trees and the batch of a then share the run of that.
+func (s *queueState) answerRepeat(a *queue.Add) (_ queue.Answer, isRepeat bool) {
+	answer, isRepeat := s.keys.findEarlier(a)
+	if answer.Run == nil {
+		return answer, isRepeat
+	}
+	if at := s.assigned.of(answer.Run.ID); at != nil && at.mayBeWithdrawn() {
+		if _, isSilent := s.detector.SilentFor(at.run.Node.UUID); !isSilent {
+			return refusal(queue.Starting, "run %v is just starting", at.run.ID), true
+		}
+		at.isShown = true
+	}
+	s.trees.shareEarlier(&a.Record.Run, answer.Run.ID)
+	s.trees.shareWithBatch(&a.Record.Run, answer.Run)
+	return answer, true
+}
+
 // accept stores a validated run and queues it. It resets the fields that only the queue may set, and keeps private
 // arguments out of the record. Once per leader term, it warns if the storage is temporary.
 //
@@ -96,10 +106,9 @@ func (s *queueState) accept(a *queue.Add) queue.Answer {
 	r.Node = identity.NodeID{}
 	r.To = identity.NodeID{}
 	r.LostAfter, r.KilledAfter = 0, 0
+	a.Waiting.Cancel = nil
 	a.Waiting.LaterOptions = nil // checkServers has refused each run that needs them.
-	// The client may have tried to start the run directly on a node. Forget that node, so that its silence cannot get
-	// the queued run declared lost.
-	s.untrack(r.ID)
+	r.Moves = s.round.entries[r.ID].FirstMoves()
 	// Standard input must not enter the history, whatever the request has.
 	a.Record.HideStdin()
 	// FromReport marks a full record, as opposed to the public part that a list of runs has.

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 )
 
@@ -15,11 +16,11 @@ type sharedCall struct {
 }
 
 // splitAdds returns the calls for the starts of r.
-func splitAdds(r *queue.Adds, sent time.Time, reply string) *sharedCall {
+func splitAdds(r *queue.Adds, sent time.Time, sender identity.UUID, reply string) *sharedCall {
 	m := &sharedCall{calls: make([]call, len(r.All)), inOrder: r.InOrder}
 	for i, data := range r.All {
 		own, add := &m.calls[i], new(queue.Add)
-		*own = call{request: add, sent: sent, message: m}
+		*own = call{request: add, sent: sent, sender: sender, message: m}
 		if err := queue.Unmarshal(data, add); err != nil {
 			*add, own.answer = queue.Add{}, refusal(queue.Invalid, "the start cannot be read: %v", err)
 		}
@@ -48,6 +49,10 @@ func (s *queueState) addFor(c *call, a *queue.Add) {
 		c.answer = c.follows.answer
 		return
 	}
+	if a.Way != queue.Enqueue {
+		c.answer = s.addOutside(a, c.sender)
+		return
+	}
 	expected := a.Queued()
 	c.answer = s.add(a)
 	c.isAsExpected = c.answer.Run != nil && *c.answer.Run == expected
@@ -62,7 +67,7 @@ func (m *sharedCall) answers() []queue.Added {
 			all = append(all, queue.Added{ID: a.Run.ID})
 			continue
 		}
-		all = append(all, queue.Added{Run: a.Run, Refusal: a.Refusal, Why: a.Why, Holder: a.Holder})
+		all = append(all, queue.Added{Run: a.Run, Refusal: a.Refusal, Why: a.Why})
 		if m.inOrder && a.Refusal != 0 {
 			break
 		}

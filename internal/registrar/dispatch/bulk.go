@@ -140,6 +140,8 @@ func (bt *bulkTable) ofRequest(request queue.Request) *bulkChange {
 		}
 	case queue.Release:
 		return bt.find(queue.Selection(r))
+	case *queue.Loss:
+		return bt.find(*r)
 	}
 	return nil
 }

@@ -188,7 +188,6 @@ func (cs *chainSearch) visit(ctx context.Context, l chainLink, e *store.Entry) e
 		return &queue.RefusedError{Refusal: queue.NotAllowed, Why: queue.ErrOutOfReach.Error()}
 	}
 	cs.steps[r.ID] = true
-	cs.waits.queue.discover(e)
 	cs.add(follows, cs.next[r.ID]...)
 	if r.Batch != (identity.UUID{}) {
 		cs.add(follows, r.Batch)

@@ -15,7 +15,7 @@ func (rd *round) storePiece(p *queue.Piece) queue.Answer {
 	if len(c.Data) > queue.MaxPart || len(c.Data) == 0 {
 		return refusal(queue.Invalid, "a piece has from 1 to %d bytes", queue.MaxPart)
 	}
-	// The store may not have heard yet of a run that has started without the queue.
+	// A store that has gone back may lack the run.
 	r := &journal.Run{ID: c.Run, By: c.By, Batch: c.Batch, Ancestors: c.Ancestors}
 	if e := rd.runAt(c.Run); e != nil {
 		r = &e.Record.Run
@@ -57,7 +57,7 @@ func (rd *round) writePiece(p *queue.Piece, r *journal.Run) {
 
 // fetchPiece answers f. The round must have read the piece.
 func (s *queueState) fetchPiece(f queue.FetchPiece) queue.Answer {
-	// The store may have the end of a run a moment before the dispatcher notices it.
+	// A client may hear of an end from the run's node before it is stored.
 	isEnding := f.Kind == queue.OfArguments && s.retries.of(f.Run) != nil
 	if isEnding || s.conversions.has(f.Run) {
 		return queue.Answer{More: true}

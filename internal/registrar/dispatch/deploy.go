@@ -83,7 +83,7 @@ func (s *queueState) undoBegin(e *store.Entry, r queue.Return) *store.Entry {
 	run.Kept, run.Attached = false, 0
 	run.Progress = nil
 	e.Waiting = new(*w)
-	e.Waiting.Cancel = s.cancelOfAssigned(a, run)
+	e.Cancel = s.cancelOfAssigned(a)
 	if t.request() == nil { // A node must not name the parts of another request, or a wrong size.
 		e.Waiting.Parts, e.Waiting.Size = nil, len(w.Request)
 	} else if t.IsHeld {
@@ -91,9 +91,6 @@ func (s *queueState) undoBegin(e *store.Entry, r queue.Return) *store.Entry {
 	}
 	return e
 }
-
-// isLateMismatch reports whether clients may have seen the run of r as running, and so have left its cancel for its node.
-func isLateMismatch(r queue.Return) bool { return r.Mismatch != nil && r.Mismatch.Waiting != nil }
 
 // noteMismatch records m in the returned run e, and begins its deploy wait.
 func (s *queueState) noteMismatch(e *store.Entry, m *queue.Mismatch) {

@@ -43,8 +43,8 @@ type Config struct {
 	MemoryLimit int64
 	// Gone carries out the word that a node has ended, and then calls answer, unless it has failed. It must not block.
 	Gone func(g queue.Gone, answer func(queue.Answer))
-	// KeptCancels returns the cancels that clients have left for a silent node. It may be nil.
-	KeptCancels func(ctx context.Context, node identity.UUID) ([]journal.KeptCancel, error)
+	// HowGone says how a node has ended, as in a [queue.Loss], or returns "" without such a word. It may be nil.
+	HowGone func(node identity.UUID) string
 	// Versions returns the version of each other server, or "" if that is unknown. It may be nil.
 	Versions func() map[string]string
 	// RefusedNodes returns the nodes that are refused for their protocol, and may come back with their ends. It may be nil.
@@ -80,9 +80,8 @@ type Dispatcher struct {
 
 // An inbox has the requests that wait for a round of one term.
 type inbox struct {
-	calls   chan *call
-	bytes   atomic.Int64
-	reports chan NodeReport
+	calls chan *call
+	bytes atomic.Int64
 }
 
 // A call is a request, and the answer that it gets when its round is committed.
@@ -96,7 +95,7 @@ type call struct {
 	shared  *Shared         // Nil unless it asks for the shared runs of its tree.
 
 	needsProof bool          // A joined machine uses the name of a login; see names.go.
-	sender     identity.UUID // It is set only then.
+	sender     identity.UUID // Zero for a registrar.
 
 	// These are for starts that share a message; see adds.go.
 	message      *sharedCall
@@ -148,6 +147,9 @@ func (d *Dispatcher) Close() {
 	d.unsubscribe()
 }
 
+// IsLeader reports whether this registrar serves the queue now.
+func (d *Dispatcher) IsLeader() bool { return d.inbox.Load() != nil }
+
 // run repeatedly waits to become the leader, and serves the queue until leadership is lost. It returns when ctx is
 // done, which is an orderly shutdown and needs no warning.
 func (d *Dispatcher) run(ctx context.Context) {
@@ -178,7 +180,7 @@ func (d *Dispatcher) serve(ctx context.Context, term LeaderTerm) error {
 	if err := s.load(ctx); err != nil {
 		return err
 	}
-	in := &inbox{calls: make(chan *call, maxCalls), reports: make(chan NodeReport, 1)}
+	in := &inbox{calls: make(chan *call, maxCalls)}
 	d.inbox.Store(in)
 	defer d.inbox.Store(nil)
 	return s.run(ctx, in)
@@ -219,9 +221,9 @@ func (d *Dispatcher) receive(subject, reply string, data []byte) {
 			d.cfg.answer(reply, refusal(queue.Invalid, "a message may have from 1 to %d starts", queue.MaxAdds))
 			return
 		}
-		d.admit(in, sender, &call{message: splitAdds(r, sent, reply), size: len(data)})
+		d.admit(in, sender, &call{message: splitAdds(r, sent, sender, reply), size: len(data)})
 	default:
-		d.admit(in, sender, &call{request: r, sent: sent, reply: reply, size: len(data)})
+		d.admit(in, sender, &call{request: r, sent: sent, sender: sender, reply: reply, size: len(data)})
 	}
 }
 

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -63,7 +64,7 @@ func (s *queueState) endAll(ids []identity.UUID, how ending) *bulkChange {
 	}})
 }
 
-// cancel cancels the runs that c selects, as far as they have not begun. One run is canceled in the next commit. The
+// cancel cancels the runs that c selects. One run is canceled in the next commit. The
 // cancel of a batch or an owner may take several commits.
 func (s *queueState) cancel(c *queue.Cancel) queue.Answer {
 	switch e := s.round.runAt(c.Run); {
@@ -71,7 +72,7 @@ func (s *queueState) cancel(c *queue.Cancel) queue.Answer {
 		return refusal(queue.Invalid, "a cancel needs a run, a batch or an owner")
 	case c.Run == identity.UUID{}:
 		return s.cancelMany(c)
-	case e == nil:
+	case e == nil || !c.Selects(&e.Record.Run):
 		return refusal(queue.Unknown, "the queue has no run %v", c.Run)
 	case s.cancelOne(e, c):
 		// The run was waiting, and the call ended it. Read the entry again, because e has the old state.
@@ -83,21 +84,23 @@ func (s *queueState) cancel(c *queue.Cancel) queue.Answer {
 }
 
 // cancelMany starts the cancel of a batch or an owner, or just accepts c with the zero Answer if it is a repeat. It
-// stores the cancel, so that jobs which have not heard of it yet cannot start further runs. The runs that have not
-// begun may be too many for one commit, so s.bulk cancels them in portions.
+// stores the cancel, so that jobs which have not heard of it yet cannot start further runs. The runs
+// may be too many for one commit, so s.bulk cancels them in portions.
 func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 	if s.bulk.find(c.ID) != nil {
 		return queue.Answer{}
 	}
 	s.prefetch.noteCancel(c)
-	var ids, onNodes, recalled []identity.UUID
+	var onNodes, recalled []identity.UUID
+	onTheirWay := 0 // Their nodes may not have received them yet.
 	for id, a := range s.assigned.all() {
 		if !c.Selects(&a.run) {
 			continue
 		}
 		onNodes = append(onNodes, id)
+		a.cancelSoon(c, s.round.now)
 		if a.isUnbegun() {
-			ids = append(ids, id)
+			onTheirWay++
 			if len(recalled) < maxChanged && s.prefetch.isRecalled(a.run.Node, subqueueOf(&a.run)) {
 				recalled = append(recalled, id)
 			}
@@ -106,36 +109,49 @@ func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 	// Store the cancel with the runs that must start no others. false says that onNodes lists the selected runs
 	// themselves, and not the roots of a tree of runs to cancel.
 	s.markers.add(c, false, onNodes)
-	// So far, ids has the runs that are assigned but not started. Their nodes may not have received them yet.
-	onTheirWay := len(ids)
 	// Take the waiting runs out of the dispatch order, so that none starts before its turn to be canceled.
-	ids = append(ids, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) })...)
+	ids := slices.Concat(onNodes, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) }))
 	s.bulk.start(&bulkChange{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
 	return queue.Answer{OnTheirWay: onTheirWay, Recalled: recalled}
 }
 
-// cancelOne cancels the run e as far as the queue can, and reports whether that ended the run. A waiting run ends at
-// once. For a run that is assigned but not started, the first cancel is stored, so that it also applies if the node
-// returns the run. For a started run, cancelOne only prevents retries, and opens its unique text to a new run.
+// cancelOne cancels the run e, and reports whether that has ended it. A waiting run ends at once. One that a node has
+// keeps the cancel in its entry (W11).
 func (s *queueState) cancelOne(e *store.Entry, c *queue.Cancel) bool {
-	s.retries.forbid(e.ID(), c)
-	s.keepUniqueCancel(e, c)
-	switch {
-	case !e.IsOpen() || e.Waiting == nil:
-		// The run is over, or started, which clears Waiting.
-		return false
-	case e.IsWaiting():
+	if isQueued(e) {
 		s.end(e, canceledBy(c))
 		return true
-	case e.Waiting.Cancel == nil:
-		// Change a copy whose version supersedes the stored entry, but stays below that of the node's reports.
-		e = revise(e, queue.CancelVersionStep)
-		e.Waiting.Cancel = cancelFor(e.ID(), c)
-		s.round.write(e)
-		// The client contacts the node itself, so the dispatcher's own cancel follows only as a fallback.
-		s.assigned.cancelLater(e.ID(), e.Waiting.Cancel)
+	}
+	a := s.assigned.of(e.ID())
+	if a == nil || !e.IsOpen() {
+		return false
+	}
+	a.cancelSoon(c, s.round.now)
+	step := 0
+	if e.IsAssigned() && e.Cancel == nil {
+		step = queue.CancelVersionStep
+	}
+	canceled := revise(e, step)
+	if canceled.Cancel = a.cancel; canceled.Version() > e.Version() {
+		s.round.write(canceled)
 	}
 	return false
+}
+
+// cancelSoon gives a the cancel c, which its node gets only after a while. The canceller calls that node itself, and
+// would not count a run that the dispatcher has canceled first.
+func (a *assignment) cancelSoon(c *queue.Cancel, now time.Time) {
+	if a.noteCancel(c) {
+		a.sendCancelAt = now.Add(queue.AnswerTimeout)
+	}
+}
+
+// stopLater sends c to the nodes of assigned runs, and stores it in these as soon as the rounds have room.
+func (s *queueState) stopLater(ids []identity.UUID, c *queue.Cancel) {
+	for _, id := range ids {
+		s.assigned.cancelNow(s.assigned.of(id), c)
+	}
+	s.bulk.start(&bulkChange{ids: ids, isInOrder: true, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
 }
 
 // cancelFor returns c as the cancel of one run.
@@ -144,9 +160,8 @@ func cancelFor(run identity.UUID, c *queue.Cancel) *queue.Cancel {
 }
 
 // stopRun cancels the run e in any state: a waiting run ends, and the node of an assigned run gets the cancel after the
-// next commit. A run that started without the queue is tracked first, so that its node can be reached.
+// next commit.
 func (s *queueState) stopRun(e *store.Entry, c *queue.Cancel) {
-	s.discover(e)
 	s.cancelOne(e, c)
 	if a := s.assigned.of(e.ID()); a != nil && e.IsOpen() {
 		s.assigned.cancelNow(a, c)
@@ -175,19 +190,8 @@ func (s *queueState) replace() {
 		if change := s.endAll(r.Waiting, canceledBy(&c)); change != nil {
 			change.done = func() { s.order.Replaced(r) }
 		}
-		for _, id := range working {
-			a := s.assigned.of(id)
-			c.ID, c.Run = identity.New(), id
-			a.cancel = new(c)
-			// The newer run may be gone before the next leader looks at the group.
-			s.retries.forbid(id, a.cancel)
-			s.assigned.sendCancel(a)
-			if s.uniques.has(id) { // The round has not read the run, which a bulk change does.
-				s.bulk.start(&bulkChange{ids: []identity.UUID{id}, isInOrder: true, apply: func(e *store.Entry) bool {
-					s.keepUniqueCancel(e, a.cancel)
-					return true
-				}})
-			}
-		}
+		atNodes := c
+		atNodes.ID = identity.New()
+		s.stopLater(working, &atNodes)
 	}
 }

@@ -1,8 +1,6 @@
 package dispatch
 
 import (
-	"context"
-
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -62,8 +60,6 @@ func matches(of queue.Selection, k *order.Kind) bool {
 // approval by an operator, because it may have run already. releaseOne skips a run that no longer waits, needs no
 // approval, or was taken out of the dispatch order by a cancel.
 func (s *queueState) releaseOne(e *store.Entry) bool {
-	// If a node reported the run since the backup, it must be tracked rather than queued again.
-	s.endHoldIfStarted(e)
 	if !isQueued(e) || !e.Restored || !s.order.Has(orderOf(e)) {
 		return false
 	}
@@ -75,36 +71,4 @@ func (s *queueState) releaseOne(e *store.Entry) bool {
 	s.round.write(e)
 	s.enqueue(e)
 	return true
-}
-
-// checkHeld rereads the next page of the runs on hold, and starts over after the last page. These runs were restored
-// from a backup, and wait for an operator's approval because they may have run already. A node may have reported to the
-// store that such a run started or finished after the backup, which ends the wait.
-func (s *queueState) checkHeld(ctx context.Context) error {
-	if len(s.maintenance.held) == 0 {
-		s.maintenance.held = s.order.List(func(k *order.Kind) bool { return k.IsOnHold })
-	}
-	ids := s.maintenance.held[:min(len(s.maintenance.held), roundRuns)]
-	s.maintenance.held = s.maintenance.held[len(ids):]
-	if len(ids) == 0 {
-		return nil
-	}
-	// Only the states matter, so the argument false omits the bodies of the records.
-	entries, err := s.round.store.Get(ctx, ids, false)
-	for _, e := range entries {
-		s.endHoldIfStarted(e)
-	}
-	return err
-}
-
-// endHoldIfStarted ends the hold of e if the store shows that the run no longer waits. Queued runs from a backup wait
-// for an operator's approval because they may have run already, but a later report from a node settles that. e may be
-// nil.
-func (s *queueState) endHoldIfStarted(e *store.Entry) {
-	if e != nil && !e.IsWaiting() && s.order.RemoveHeld(e.ID()) {
-		// Track the run in its reported state.
-		s.adopt(e)
-		// The entry no longer shows how much room the run took while waiting, so the queue's usage must be recounted.
-		s.maintenance.mustRecount = true
-	}
 }

@@ -34,7 +34,6 @@ func (s *queueState) checkPositions(ctx context.Context, calls []*call) error {
 		seen := append([]queue.Position{*x.Seen}, x.SeenElsewhere...)
 		lost := slices.IndexFunc(seen, func(p queue.Position) bool { return s.timeline.hasLost(&p) })
 		if lost < 0 {
-			s.witnesses.noteAnswer(x.Node)
 			continue
 		}
 		hold := queue.Hold{Cause: queue.HoldRollback, Since: s.round.now, Node: x.Node.Name}

@@ -37,18 +37,15 @@ func newKeyTable(cfg *Config, rd *round, o *order.Machine, ancestry *tree.Index)
 
 // key returns the idempotency key that c asks for, or zero, and its owner.
 func (c *call) key() (_ journal.Hash, owner string) {
-	switch r := c.request.(type) {
-	case queue.ClaimKey:
-		return r.Claim.Key, r.Claim.Owner
-	case *queue.Add:
+	if r, ok := c.request.(*queue.Add); ok {
 		return r.Record.Key, r.Record.Run.By
 	}
 	return journal.Hash{}, ""
 }
 
 // read loads, for the idempotency keys in calls, their reservations and the runs for which they are reserved. It also
-// finds out whether each owner has room for another key. The results of the previous read are discarded, because nodes
-// release keys without telling the dispatcher.
+// finds out whether each owner has room for another key. The results of the previous read are  discarded, because keys
+// expire.
 func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 	clear(kt.holders)
 	clear(kt.admitsKey)
@@ -86,19 +83,12 @@ func (kt *keyTable) read(ctx context.Context, calls []*call) error {
 }
 
 // findEarlier deduplicates a start by its idempotency key, or else by its run id. If isFound is true, the caller
-// returns the answer and queues nothing. A true repeat gets the existing run. A request with Abandoned set asks for no
-// new run, and gets an empty answer.
+// returns the answer and queues nothing. A true repeat gets the existing run.
 //
 // The start is refused if its key is reserved for a run that the store lacks, because a node may be running that run. A
 // reservation for this very run is no obstacle if it has not yet allowed any node to start it. The start is also
 // refused if its key or id was used for a different request, or if its id names something else, such as a batch.
 func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
-	if a.Abandoned != (identity.UUID{}) {
-		// A node reserved the key and went silent. It may have started the run, so the run is recorded as running
-		// there.
-		kt.listAbandoned(a)
-		return queue.Answer{}, true
-	}
 	r, holder := &a.Record.Run, kt.holders[a.Record.Key]
 	e := kt.round.runAt(r.ID)
 	if holder != nil {
@@ -106,9 +96,7 @@ func (kt *keyTable) findEarlier(a *queue.Add) (_ queue.Answer, isFound bool) {
 	}
 	switch {
 	case holder != nil && e == nil && !isReservedFor(holder, r.ID):
-		refused := refusal(queue.KeyClaimed, "the key is claimed for run %v, which may have begun", holder.Run)
-		refused.Holder = holder
-		return refused, true
+		return refusal(queue.KeyClaimed, "its id is %v", holder.Run), true
 	case holder != nil && !isRepeatOf(holder, e, &a.Record):
 		return refusal(queue.KeyReused, "the key was used for another request"), true
 	case e == nil && (kt.isTaken(r.ID, r.By) || r.ID == r.Batch):
@@ -126,28 +114,9 @@ func isRepeatOf(holder *journal.Claim, e *store.Entry, r *journal.RunRecord) boo
 	return holder.Request == r.Request || e != nil && isSameRequest(e.Record, r)
 }
 
-// listAbandoned stores the run of a as running on the node that reserved its idempotency key and then went silent. That
-// node may have begun the run, so it must not be queued.
-func (kt *keyTable) listAbandoned(a *queue.Add) {
-	r, holder := &a.Record.Run, kt.holders[a.Record.Key]
-	// a.Abandoned is the id of that node's reservation, and holder.Attempt is the id of the current one.
-	if holder == nil || holder.Attempt != a.Abandoned || kt.round.entries[r.ID] != nil {
-		return // The node has released the key meanwhile, or has reported the run.
-	}
-	r.State, r.Node = journal.RunRunning, holder.Node
-	// FromEvent is the lowest-ranking source, so any report from the node replaces this entry.
-	kt.round.write(&store.Entry{Record: &a.Record, Source: store.FromEvent})
-}
-
 // isReservedFor reports whether c holds its key for run, and has not yet allowed any node to begin that run.
 func isReservedFor(c *journal.Claim, run identity.UUID) bool {
 	return c.Run == run && !c.Started && !c.Keeps
-}
-
-// excludes reports whether the claim holder rules out the new claim c of the same key. A run may have several claims,
-// but only the one that holds the key may let a node begin it.
-func excludes(holder, c *journal.Claim) bool {
-	return holder.Run != c.Run || c.Keeps && holder.Attempt != c.Attempt
 }
 
 // isSameStart reports whether two records with one id may come from the same request. Actor and owner must agree. The
@@ -161,33 +130,6 @@ func isSameStart(a, b *journal.RunRecord) bool {
 }
 
 func isSameRequest(a, b *journal.RunRecord) bool { return queue.HashesOf(a).Matches(queue.HashesOf(b)) }
-
-// claim reserves an idempotency key for a run that does not pass through the queue. The zero Answer grants the
-// reservation c, called a claim. If the key is held for another run, the answer has the claim that holds it. A further
-// claim for the same run is stored, too, because a message that gives up the first may be on its way.
-//
-// c.Keeps also asks that c's node alone may start the run. Then no other claim may hold the key, even for the same run,
-// and the run's id must be free. A claim is stored under its own id, c.Attempt, which therefore must not be the id of
-// another kind of entry or of a released claim. Only a new key counts against the owner's quota.
-func (kt *keyTable) claim(c *journal.Claim) queue.Answer {
-	holder, old := kt.holders[c.Key], kt.round.entries[c.Attempt]
-	switch {
-	case c.Key == journal.Hash{} || c.Run == identity.UUID{} || c.Attempt == identity.UUID{}:
-		return refusal(queue.Invalid, "a claim needs a key, a run and an id")
-	case holder != nil && excludes(holder, c):
-		return queue.Answer{Holder: holder}
-	case c.Keeps && kt.isTaken(c.Run, c.Owner):
-		return refuseID(c.Run)
-	case old != nil && (old.Claim == nil || old.Released):
-		return refusal(queue.Invalid, "a claim needs a new id, and %v has been used", c.Attempt)
-	case holder == nil && !kt.admitsKey[c.Owner]:
-		return kt.refuseKey()
-	case holder == nil:
-		kt.holders[c.Key] = c
-	}
-	kt.round.write(&store.Entry{Claim: c})
-	return queue.Answer{}
-}
 
 // markKeyTaken records that the new run has taken its key, if it has one. So a repeat in the same round finds it.
 func (kt *keyTable) markKeyTaken(r *journal.RunRecord) {
@@ -212,7 +154,9 @@ func (kt *keyTable) isTaken(id identity.UUID, by string) bool {
 	if e := kt.round.entries[queue.CallID(id)]; e.IsCall() && spread.OwnerOf(e.Call().By) != spread.OwnerOf(by) {
 		return true
 	}
-	return kt.round.entries[id] != nil || kt.order.HasBatch(id) || kt.ancestry.IsAncestor(id)
+	e := kt.round.entries[id]
+	isStored := e != nil && !e.IsWithdrawal()
+	return isStored || kt.order.HasBatch(id) || kt.ancestry.IsAncestor(id)
 }
 
 func refuseID(id identity.UUID) queue.Answer {

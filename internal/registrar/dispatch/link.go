@@ -42,6 +42,13 @@ func (tt *treeTable) shareEarlier(asked *journal.Run, found identity.UUID) {
 	tt.share(asked, found)
 }
 
+// shareFound records that a start has got a run without the dispatcher's help.
+func (tt *treeTable) shareFound(s *queue.Share) {
+	asked := &journal.Run{By: s.By, Ancestors: s.Callers, Batch: s.Batch}
+	tt.shareEarlier(asked, s.Run)
+	tt.shareWithBatch(asked, &journal.Run{ID: s.Run, State: journal.RunRunning})
+}
+
 // shareWithBatch links the batch of the start asked to the existing run found that it has got, if found is open and not in
 // that batch. As in a tree, an ancestor of asked is left out, because it may be the one that waits for the batch.
 func (tt *treeTable) shareWithBatch(asked, found *journal.Run) {

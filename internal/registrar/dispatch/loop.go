@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -16,7 +15,7 @@ var errTermOver = errors.New("its term is over: it has lost the other registrars
 // run is the dispatcher's event loop, and returns when this registrar stops leading, ctx is done, or a round fails. A
 // round handles a set of requests in one commit. One begins whenever requests arrive, maintenance is due, the delay or
 // expiry of a run is due (its alarm), or an earlier round left work. A round for leftover work also takes the waiting
-// requests. A node's report changes only memory, and needs no round.
+// requests.
 func (s *queueState) run(ctx context.Context, in *inbox) error {
 	defer s.readers.dismiss()
 	maintenanceTimer := time.NewTimer(0)
@@ -31,9 +30,6 @@ func (s *queueState) run(ctx context.Context, in *inbox) error {
 		select {
 		case c := <-in.calls:
 			calls = in.gather(c)
-		case v := <-in.reports:
-			s.applyNodeReport(v)
-			continue
 		case <-maintenanceTimer.C:
 			isMaintenanceDue = true
 		case <-alarm.C:
@@ -130,9 +126,7 @@ func (s *queueState) step(ctx context.Context, calls []*call, isMaintenanceDue b
 		return err
 	}
 	// Extend the leases that nodes ask for, which keep their runs from being declared lost.
-	if err := s.losses.renew(ctx, calls); err != nil {
-		return err
-	}
+	s.losses.renew(calls)
 	// Cancel the runs that a newer run is to replace before picking runs for nodes, so that none of them starts.
 	s.replace()
 	taken := s.take(calls)
@@ -184,26 +178,11 @@ func (s *queueState) prepare(ctx context.Context, calls []*call, isMaintenanceDu
 	if err := s.findChains(ctx, calls); err != nil {
 		return err
 	}
-	for _, l := range callsOf[*queue.Loss](calls) {
-		if err := s.readKeptCancels(ctx, l.Node); err != nil {
-			return err
-		}
-	}
-	for _, x := range callsOf[*queue.Exchange](calls) {
-		if len(x.Requeues) == 0 && !mayRequeue(x.Ended) && !slices.ContainsFunc(x.Returned, isLateMismatch) {
-			continue
-		}
-		if err := s.readKeptCancels(ctx, x.Node.UUID); err != nil {
-			return err
-		}
-	}
 	if err := s.waits.resolveDue(ctx); err != nil {
 		return err
 	}
-	if isMaintenanceDue && !s.timeline.isEmpty() {
-		s.witnesses.poll()
-	}
 	if isMaintenanceDue {
+		s.witnesses.poll()
 		s.endLeftRequests()
 		if err := s.maintain(ctx); err != nil {
 			return err
@@ -220,18 +199,11 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 	case queue.Fetch:
 		// Large requests are stored in parts, each with its own id.
 		return append(ids, r.Part)
-	case queue.Forecast:
-		// This asks when runs will be declared lost. For those known to be on a node, the answer is in memory.
-		return append(ids, s.assigned.missing(r)...)
 	case *queue.Add:
 		if run := &r.Record.Run; run.Repeats != (identity.UUID{}) {
 			ids = append(ids, run.Repeats, queue.RetryID(run.Repeats, run.By))
 		}
 		return append(append(ids, r.Record.Run.ID, queue.CallID(r.Record.Run.ID)), namedAncestors(&r.Record.Run)...)
-	case queue.ClaimKey:
-		// This reserves an idempotency key for a run, in an entry with the id Attempt. The other two entries show
-		// whether the run's id is free.
-		return append(ids, r.Claim.Attempt, r.Claim.Run, queue.CallID(r.Claim.Run))
 	case *queue.Size:
 		// This entry says how many jobs the owner has announced for the batch.
 		return append(ids, queue.SizeID(r.Batch, r.Owner))
@@ -249,22 +221,10 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 		return append(ids, r.Run)
 	case *queue.Tree:
 		return append(ids, r.Root)
-	case queue.Join:
-		// A run that bypasses the queue asks to be tracked as a descendant of the jobs that started it.
-		return append(append(ids, r.Run.ID), namedAncestors(r.Run)...)
-	case *queue.Loss:
-		return append(ids, r.Runs...)
+	case *queue.Share:
+		return append(append(ids, r.Run), r.Callers.IDs()...)
 	case *queue.Exchange:
-		// A node reports runs that ended, and gives back others unstarted. An ended run is read only if it may be
-		// retried, because a final result can be written without the old entry.
-		for i := range r.Ended {
-			if run := &r.Ended[i].Run; run.MayRetry() && !s.assigned.isSuccess(r.Node, run) {
-				ids = append(ids, run.ID)
-			}
-		}
-		for _, returned := range r.Returned {
-			ids = append(ids, returned.Run)
-		}
+		return s.appendReported(ids, r)
 	}
 	return ids
 }
@@ -280,17 +240,12 @@ func (s *queueState) handle(c *call) {
 	case *queue.Tree:
 		// A tree is a run or a job with its descendants. It is canceled only if r asks for that.
 		c.answer = s.cancelTree(r, c.roots)
-	case queue.Join:
-		// A run that bypasses the queue joins the tree of its parent.
-		c.answer = s.join(r.Run)
+	case *queue.Share:
+		s.trees.shareFound(r)
 	case *queue.Loss:
-		// A registrar reports that the node of these runs is dead.
-		c.answer = s.lose(r)
+		s.loseNode(r)
 	case *queue.Add:
 		s.addFor(c, r)
-	case queue.ClaimKey:
-		// A run that bypasses the queue reserves its idempotency key.
-		c.answer = s.keys.claim(r.Claim)
 	case *queue.Part:
 		c.answer = s.parts.upload(r, s.freeBytes())
 	case queue.Fetch:
@@ -300,8 +255,7 @@ func (s *queueState) handle(c *call) {
 	case queue.FetchPiece:
 		c.answer = s.fetchPiece(r)
 	case *queue.Exchange:
-		// A node reports results, and gives back runs that it did not start.
-		c.answer = s.applyReports(r)
+		c.answer = s.applyFacts(r)
 	case queue.CancelRuns:
 		c.answer = s.cancel(r.Cancel)
 	case queue.Release:

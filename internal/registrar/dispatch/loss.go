@@ -55,7 +55,7 @@ func newLossMonitor(cfg *Config, rd *round, o *order.Machine, d *detector.Machin
 	return &lossMonitor{cfg: cfg, round: rd, order: o, detector: d, assigned: assigned, timeline: tl}
 }
 
-// watch gives the failure detector the limits of the unfinished run r, as just read from the store: how long its node
+// watch gives the failure detector the limits of the unfinished run r: how long its node
 // may go without renewing the run's lease (LostAfter), and its timeout (KilledAfter). If r is not known to have
 // started, its node may still start it within BeginWithin, so the timeout counts from then.
 func (lm *lossMonitor) watch(r *journal.Run) {
@@ -70,36 +70,19 @@ func (lm *lossMonitor) watch(r *journal.Run) {
 	lm.detector.Watch(run)
 }
 
-// renew extends the leases that nodes ask for in calls. A run whose lease expires is declared lost. If the store or an
-// uncommitted write shows that an attempt is over, the answer says so instead, and the node must stop the work. The
-// same holds for a canceled run if the node asks before starting it (IsLate).
-func (lm *lossMonitor) renew(ctx context.Context, calls []*call) error {
-	var named []identity.UUID
-	for _, x := range callsOf[*queue.Exchange](calls) {
-		named = append(named, x.Renew...)
-	}
-	entries := make(map[identity.UUID]*store.Entry)
-	// Read for all nodes together, because one query per node would be too slow in a database. The argument false omits
-	// the bodies of the records.
-	for ids := range slices.Chunk(named, queue.MaxRenewed) {
-		stored, err := lm.round.store.Get(ctx, ids, false)
-		if err != nil {
-			return err
-		}
-		for i, id := range ids {
-			entries[id] = store.Merge(stored[i], lm.round.writes[id])
-		}
-	}
+// renew extends the leases that nodes ask for in calls. A run whose lease expires is declared lost. If an attempt is over,
+// the answer says so instead, and the node must stop the work. The same holds for a canceled run if the node asks before
+// starting it (IsLate). The round has read the runs that are not assigned to their senders.
+func (lm *lossMonitor) renew(calls []*call) {
 	for c, x := range callsOf[*queue.Exchange](calls) {
 		for _, id := range x.Renew {
-			if isOverAt(x.Node, entries[id]) || x.IsLate && lm.assigned.hasCancel(id) {
+			if isOverAt(x.Node, lm.round.runAt(id)) || x.IsLate && lm.assigned.hasCancel(id) {
 				c.answer.Over = append(c.answer.Over, id)
 			} else {
 				lm.detector.Renew(x.Node.UUID, id)
 			}
 		}
 	}
-	return nil
 }
 
 // isOverAt reports whether node must stop working on the run e, because the run is over or a retry took it from that
@@ -143,9 +126,6 @@ func (s *queueState) loseOverdue(ctx context.Context) error {
 			if e == nil || s.round.isFull() {
 				continue
 			}
-			if err := s.readKeptCancels(ctx, e.Record.Run.Node.UUID); err != nil {
-				return err
-			}
 			// loseIfDue checks again with the stored run, which may have begun or ended since the detector last saw it.
 			if s.loseIfDue(e) {
 				lost[e.Record.Run.Node]++
@@ -177,21 +157,8 @@ func (s *queueState) loseIfDue(e *store.Entry) bool {
 	// An expired lease or timeout kills the work. After mere silence it may still be running, so a retry could overlap
 	// it.
 	lost.Record.NoRetry = cause == detector.Silence
-	s.endAttempt(lost)
+	s.loseAttempt(lost)
 	return true
-}
-
-// readKeptCancels loads the cancels that wait for node into the round, once. The queue hears of no other cancel for a
-// run that has begun its last attempt.
-func (s *queueState) readKeptCancels(ctx context.Context, node identity.UUID) (err error) {
-	if _, isRead := s.round.keptCancels[node]; isRead || s.cfg.KeptCancels == nil {
-		return nil
-	}
-	if s.round.keptCancels == nil {
-		s.round.keptCancels = make(map[identity.UUID][]journal.KeptCancel)
-	}
-	s.round.keptCancels[node], err = s.cfg.KeptCancels(ctx, node)
-	return err
 }
 
 // nameCancel makes end name the first cancel of its run, if it is lost, or a retry could have followed it. Clients may have
@@ -202,11 +169,9 @@ func (s *queueState) nameCancel(end *journal.RunRecord) {
 	if r.State != journal.RunLost && !isUndecided { // This saves the lookups at the end of nearly every attempt.
 		return
 	}
-	cancels := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
 	if a := s.assigned.of(r.ID); a != nil {
-		cancels = append(cancels, a.cancel, a.lateCancel, s.markers.cancelOf(r))
+		queue.CrossCancelIn(end, a.cancel, s.markers.cancelOf(r))
 	}
-	queue.CrossCancelIn(end, cancels...)
 }
 
 // noteCrossed adds the stored end of a run to a if that names another canceller than by, whom its node has reported.

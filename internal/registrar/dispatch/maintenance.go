@@ -18,10 +18,8 @@ const (
 // A maintenance is the state of the periodic work.
 type maintenance struct {
 	lastRun, lastExpiry time.Time
-	isQuick             bool            // The timer fires after offerEvery.
-	held                []identity.UUID // The runs on hold that checkHeld reads next.
-	mustRecount         bool            // A run has stopped waiting, and what it has taken in the store is not known.
-	pauses              []groupPause    // The oldest first.
+	isQuick             bool         // The timer fires after offerEvery.
+	pauses              []groupPause // The oldest first.
 }
 
 // nextMaintenance returns the time until the maintenance timer should fire. The interval is shorter while some run
@@ -44,22 +42,10 @@ func (s *queueState) maintain(ctx context.Context) error {
 	}
 	s.maintenance.lastRun = s.round.now
 	s.resumeGroups()
-	// Nodes also report directly to the store, so the runs assigned to them are read again, in chunks that bound the
-	// size of each read.
-	for ids := range slices.Chunk(s.assigned.ids(), 4*roundRuns) {
-		// Only the states matter, so the argument false omits the bodies of the records.
-		entries, err := s.round.store.Get(ctx, ids, false)
-		if err != nil {
-			return err
-		}
-		s.checkAssigned(ids, entries)
-	}
+	s.checkAssigned()
+	s.checkNodes()
 	// Declare runs lost whose nodes have been silent for too long.
 	if err := s.loseOverdue(ctx); err != nil {
-		return err
-	}
-	// Runs restored from a backup wait for an operator, unless a node reports that they already started.
-	if err := s.checkHeld(ctx); err != nil {
 		return err
 	}
 	if err := s.schedules.countEnds(ctx); err != nil {
@@ -91,9 +77,6 @@ func (s *queueState) maintain(ctx context.Context) error {
 		s.markers.expire()
 		// Save how long nodes have been silent, so that a change of leader does not restart the timeouts.
 		s.losses.saveCheckpoint()
-		if s.maintenance.mustRecount {
-			return s.recount(ctx)
-		}
 	}
 	return nil
 }

@@ -28,6 +28,9 @@ type Machines interface {
 func namesIn(r queue.Request) (names []string, askers [2]identity.UUID) {
 	switch r := r.(type) {
 	case *queue.Add:
+		if r.Way == queue.AtNode { // It gives work only to its sender, and proves nothing; see hasRunOf.
+			break
+		}
 		return []string{r.Record.Run.By}, [2]identity.UUID{r.Proof.Asker}
 	case queue.CancelRuns:
 		return []string{r.Cancel.By.Name}, [2]identity.UUID{r.Cancel.Proof.Asker, r.Cancel.By.Node.UUID}
@@ -90,7 +93,6 @@ func (d *Dispatcher) admit(in *inbox, sender identity.UUID, message *call) {
 		for _, c := range doubtful {
 			_, askers := namesIn(c.request)
 			c.needsProof = isMachine(sender) || slices.ContainsFunc(askers[:], isMachine)
-			c.sender = sender
 		}
 		in.put(message)
 	})

@@ -22,8 +22,8 @@ const (
 	prefetchLifetime = 250 * time.Millisecond // An entry is dropped after one to two times as long.
 )
 
-// A prefetchCache has the entries of waiting runs that are new, or were read before their turn. No node has ever had
-// these runs, so only this term changes them.
+// A prefetchCache has the entries of waiting runs that are new, or were read before their turn. Only this term
+// changes them (W4).
 type prefetchCache struct {
 	order   *order.Machine
 	entries map[identity.UUID]prefetched
@@ -84,7 +84,7 @@ func (a *prefetchCache) wasRead(id identity.UUID) bool {
 func (a *prefetchCache) keepNew(e *store.Entry) {
 	subqueue := order.Subqueue(subqueueOf(&e.Record.Run))
 	beginsSoon := a.taken[subqueue] > 0 || !a.order.HasReady(subqueue)
-	if beginsSoon && a.bytes < maxPrefetchBytes/2 && isCacheable(e) {
+	if beginsSoon && a.bytes < maxPrefetchBytes/2 {
 		a.put(e)
 	}
 }
@@ -139,18 +139,11 @@ func (s *queueState) readAhead(ctx context.Context, taken map[identity.UUID]pick
 	ids := slices.Collect(maps.Keys(wanted))
 	found, err := s.round.store.Get(ctx, ids, true /* with bodies */)
 	for i, e := range found {
-		if e != nil && isCacheable(e) {
+		if e != nil && e.IsWaiting() {
 			cache.put(e)
 		} else {
 			cache.unfit[ids[i]] = true
 		}
 	}
 	return err
-}
-
-// isCacheable reports whether only the dispatcher can change the run e, so that a copy stays valid. A node that has had
-// the run may report to the store directly. That is ruled out only for the first version of a run that no backup has
-// restored.
-func isCacheable(e *store.Entry) bool {
-	return e.IsWaiting() && e.Record.Run.Moves == 0 && !e.Restored
 }

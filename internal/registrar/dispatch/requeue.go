@@ -51,16 +51,15 @@ func (rt *retryTable) restore(q *queue.Requeue) {
 	t := &retryTemplate{Run: q.Run, Kept: &q.Waiting}
 	t.Run.State, t.Run.Stored = journal.RunQueued, true
 	t.Run.Kept = false
+	t.Kept.Cancel = nil
 	t.Kept.Size, t.Kept.Follows = len(t.Kept.Request), identity.UUID{}
 	rt.templates[q.Run.ID] = t
 	rt.reserved += t.cost()
 }
 
-// cancelOfAssigned returns a cancel of the run of a, or nil. It includes those that still wait for its node, because a
-// client may not have told the queue, for example if the run had no retry left.
-func (s *queueState) cancelOfAssigned(a *assignment, r *journal.Run) *queue.Cancel {
-	kept := queue.CancelsOf(r, s.round.keptCancels[r.Node.UUID])
-	return cmp.Or(a.cancel, a.lateCancel, s.markers.cancelOf(r), cmp.Or(kept...))
+// cancelOfAssigned returns the cancel of the run of a, or nil.
+func (s *queueState) cancelOfAssigned(a *assignment) *queue.Cancel {
+	return cmp.Or(a.cancel, s.markers.cancelOf(&a.run))
 }
 
 // requeued returns the entry with which the run of a waits again if the attempt end uses up no retry, and otherwise nil.
@@ -80,7 +79,7 @@ func (s *queueState) requeued(a *assignment, end *journal.RunRecord, cancel *que
 	snoozed := *end
 	snoozed.Run.State, snoozed.Run.Reason = queue.Snoozed, "the job has asked to run again after "+end.RetryIn.String()
 	next := s.retries.nextFreeAttempt(t, snoozed, end.RetryIn)
-	next.Waiting.Cancel = cancel
+	next.Cancel = cancel
 	return next
 }
 
@@ -127,14 +126,4 @@ func (rt *retryTable) listAttempt(r *journal.Run, last journal.Attempt) *[]journ
 		}
 	}
 	return new(all[excess:])
-}
-
-// mayRequeue reports whether any of ends is a snooze, a drain or a loss.
-func mayRequeue(ends []journal.RunRecord) bool {
-	for i := range ends {
-		if r := &ends[i].Run; queue.IsSnooze(&ends[i]) || r.Drained || r.State == journal.RunLost {
-			return true
-		}
-	}
-	return false
 }

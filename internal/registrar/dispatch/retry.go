@@ -25,12 +25,12 @@ const (
 )
 
 // A retryTemplate is a run as it was assigned, from which its next attempt is made. It is stored as a note of its own,
-// because the reports of the node replace the entry of the run, and with it the request.
+// because the entry of a run that has begun has no request.
 type retryTemplate struct {
 	Run     journal.Run    `cbor:"1,keyasint"`
 	Waiting *queue.Waiting `cbor:"2,keyasint,omitempty"` // Nil if no retry is left.
 	Rules   runopt.Rules   `cbor:"3,keyasint"`
-	Cancel  *queue.Cancel  `cbor:"4,keyasint,omitempty"`
+	Cancel  *queue.Cancel  `cbor:"4,keyasint,omitempty"`  // Only in stored templates; see stored_cancels.go.
 	IsHeld  bool           `cbor:"16,keyasint,omitempty"` // The next attempt goes on hold.
 	// Kept has the request in place of Waiting if only a snooze, a drain or a loss may let the run wait again.
 	Kept *queue.Waiting `cbor:"50,keyasint,omitempty"`
@@ -154,24 +154,6 @@ func setRetries(r *journal.Run, retries int) {
 	if retries > 0 {
 		r.Attempt = max(r.Attempt, 1)
 	}
-}
-
-// forbid stores the cancel of a run that a node has in the run's template, the stored copy from which its next attempt
-// would be made. So no retry follows, even if the attempt fails before the cancel reaches it, or the leader changes. A
-// run without a template keeps the cancel only in memory, in case it snoozes.
-func (rt *retryTable) forbid(run identity.UUID, c *queue.Cancel) {
-	t, a := rt.templates[run], rt.assigned.of(run)
-	if a != nil && t.request() == nil && a.lateCancel == nil {
-		a.lateCancel = cancelFor(run, c)
-	}
-	if a == nil || t.request() == nil || t.Cancel != nil {
-		return
-	}
-	t.Cancel = cancelFor(run, c)
-	// Store the changed template, and reload the one in memory from what was written.
-	rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
-	// The canceller contacts the node itself, so the dispatcher's copy is only a delayed fallback.
-	rt.assigned.cancelLater(run, t.Cancel)
 }
 
 // hold makes the next attempt of an assigned run wait for an operator, if it has a template.

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"cmp"
-	"context"
 	"math"
 
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -123,17 +122,4 @@ func (s *queueState) checkRoom(a *queue.Add, pool *queue.Pool) (refused queue.An
 		return refusal(queue.Full, "the queued runs of %s for %q would take more than %d bytes (limits.owner_memory)", subqueue.Owner, subqueue.Actor, pool.OwnerBytes)
 	}
 	return refused
-}
-
-// recount reads from the store how much room the waiting runs take. A large request is stored in parts, separately from
-// its run. recount registers these again with adoptNote, so that those which no run uses expire.
-func (s *queueState) recount(ctx context.Context) error {
-	s.usage, s.maintenance.mustRecount = newUsage(), false
-	return s.readOpen(ctx, func(e *store.Entry) {
-		if isQueued(e) {
-			s.usage.count(e, +1)
-		} else if isPart(e) {
-			s.adoptNote(e)
-		}
-	})
 }

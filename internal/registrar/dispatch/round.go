@@ -29,6 +29,7 @@ const (
 type round struct {
 	store      LeaderTerm
 	ahead      prefetchCache // It outlasts the round.
+	atNodes    assignedCache // So does this.
 	senderTime time.Time     // When the latest request was sent, by the clock of its sender.
 
 	now          time.Time                      // When the round began.
@@ -37,7 +38,6 @@ type round struct {
 	writtenBytes int                             // Bytes of the writes.
 	notices      map[identity.UUID]*queue.Notice // By node.
 
-	keptCancels map[identity.UUID][]journal.KeptCancel // By node, for those that lose runs in this round.
 }
 
 // begin starts a new round, the transaction for one batch of requests. It forgets the previous round's reads, writes
@@ -47,7 +47,6 @@ func (rd *round) begin(now time.Time) {
 	rd.entries = make(map[identity.UUID]*store.Entry)
 	rd.writes = make(map[identity.UUID]*store.Entry)
 	rd.notices = make(map[identity.UUID]*queue.Notice)
-	rd.keptCancels = nil
 	rd.ahead.expire(now)
 }
 
@@ -64,6 +63,9 @@ func (rd *round) confirmedTime() time.Time {
 // that rd already read or wrote, so that uncommitted changes are not overwritten. It modifies ids.
 func (rd *round) read(ctx context.Context, ids []identity.UUID) error {
 	ids = slices.DeleteFunc(ids, func(id identity.UUID) bool {
+		if e := rd.atNodes.entries[id]; e != nil {
+			rd.entries[id] = e
+		}
 		_, isRead := rd.entries[id]
 		return isRead || id == identity.UUID{}
 	})
@@ -93,6 +95,7 @@ func (rd *round) write(e *store.Entry) {
 	rd.writes[e.ID()] = e
 	rd.writtenBytes += e.Size()
 	rd.ahead.remove(e.ID())
+	rd.atNodes.update(e)
 }
 
 // commit stores the round's writes atomically. With hasAnswers, it commits even if there are no writes, because the
@@ -170,4 +173,26 @@ func (rd *round) hasCome(t time.Time) bool { return !t.IsZero() && !rd.now.Befor
 // timeAfter returns the time after d, rounded up to the milliseconds that the store keeps.
 func (rd *round) timeAfter(d time.Duration) time.Time {
 	return rd.now.Add(d + time.Millisecond - 1).UTC().Truncate(time.Millisecond)
+}
+
+// maxAssignedBytes is the size of an assignedCache. The facts about further runs cost a read.
+const maxAssignedBytes = 16 << 20
+
+// An assignedCache has the entries of the runs that nodes have, as this term has written them. Nobody else changes them (W4).
+type assignedCache struct {
+	entries map[identity.UUID]*store.Entry
+	bytes   int
+}
+
+// update replaces what c has of e, which is being written.
+func (c *assignedCache) update(e *store.Entry) {
+	id := e.ID()
+	if old := c.entries[id]; old != nil {
+		c.bytes -= old.Size()
+		delete(c.entries, id)
+	}
+	if e.IsOpen() && !e.IsWaiting() && c.bytes < maxAssignedBytes {
+		c.entries[id] = e
+		c.bytes += e.Size()
+	}
 }

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -33,8 +32,9 @@ type queueState struct {
 	usage       usage
 	uniques     uniques
 	maintenance maintenance
-	warned      bool          // The log has said that the queue is in temporary storage.
-	holdNotes   []*store.Note // The holds that the store had for this term to finish.
+	warned      bool           // The log has said that the queue is in temporary storage.
+	holdNotes   []*store.Note  // The holds that the store had for this term to finish.
+	keptCancels []*store.Entry // The cancels that it had for this term to move into their runs.
 	// longerWaits has the new ends of the deploy waits that would end too soon after the start of this term, by run.
 	longerWaits map[identity.UUID]time.Time
 
@@ -49,6 +49,7 @@ type queueState struct {
 	readers     *readerTable     // Clients that wait for runs to begin or end.
 	alarms      *alarmTable      // Delays and expiries.
 	assigned    *assignmentTable // The runs that nodes have.
+	contacts    contactTable     // When these nodes were last heard.
 	losses      *lossMonitor     // Leases and silent nodes.
 	retries     *retryTable      // Templates for the next attempts.
 	markers     *markerTable     // Cancels that forbid new runs.
@@ -68,9 +69,10 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s := &queueState{
 		cfg: cfg, round: &round{store: term, now: now},
 		order: order.New(), detector: detector.New(now), ancestry: tree.New(), usage: newUsage(), uniques: newUniques(),
-		longerWaits: make(map[identity.UUID]time.Time),
+		longerWaits: make(map[identity.UUID]time.Time), contacts: make(contactTable),
 	}
 	s.round.ahead = newPrefetchCache(s.order)
+	s.round.atNodes.entries = make(map[identity.UUID]*store.Entry)
 	s.spans = newCancelSpans(cfg)
 	s.keys = newKeyTable(cfg, s.round, s.order, s.ancestry)
 	s.pools = newPoolTable(cfg, s.round, s.order)
@@ -107,6 +109,9 @@ func (s *queueState) load(ctx context.Context) error {
 	})
 	// The runs arrived unsorted. After an error, the caller discards the whole state.
 	s.order.Loaded()
+	if len(s.holdNotes) > 0 || !s.timeline.hasChangedSince(s.cfg.started) {
+		s.witnesses.rollback = s.round.now.UnixNano()
+	}
 	if err == nil {
 		err = s.beginHolds(ctx)
 	}
@@ -116,13 +121,14 @@ func (s *queueState) load(ctx context.Context) error {
 	}
 	// A stored checkpoint says how long nodes were already silent under the previous leader.
 	s.losses.loadCheckpoint()
-	// Restore the cancels and ancestors of runs on nodes from the copies that are kept for their retries. Then continue
-	// unfinished cancels of whole trees of runs.
 	s.resumeRetries()
 	s.resumeTrees()
 	s.offers.codes.load()
 	// Clients that were attached to waiting runs get time to reconnect.
 	s.readers.grantGrace()
+	if err == nil {
+		err = s.moveKeptCancels(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -162,6 +168,9 @@ func (s *queueState) adopt(e *store.Entry) {
 		s.adoptNote(e)
 		return
 	}
+	if e.KeptCancel != nil {
+		s.keptCancels = append(s.keptCancels, e)
+	}
 	if e.Record == nil {
 		return
 	}
@@ -169,7 +178,7 @@ func (s *queueState) adopt(e *store.Entry) {
 	// A finished run only frees what waited for it.
 	case !e.IsOpen():
 		s.unindexEndedRun(&e.Record.Run)
-	// The run started without the queue, so it is merely watched until it ends.
+	// The run started without the queue, so the order does not know it.
 	case !e.Record.Run.Stored:
 		s.track(e)
 	// The queue gave the run to a node. It counts against the limit of its batch, and blocks its group, whose runs go
@@ -217,18 +226,6 @@ func (s *queueState) adoptNote(e *store.Entry) {
 	}
 }
 
-// resumeRetries restores the cancels and the ancestors of assigned runs when this registrar becomes the leader. The
-// reports of a node replace the entry of its run, so only the template, the copy of the run that is stored for its next
-// attempt, may still have them. Templates of runs that no node has are left to expire.
-func (s *queueState) resumeRetries() {
-	for id, t := range s.retries.all() {
-		if a := s.assigned.of(id); a != nil {
-			a.cancel = cmp.Or(a.cancel, t.Cancel)
-			s.indexOpenRun(&t.Run)
-		}
-	}
-}
-
 // enqueue registers the waiting run e in memory: its place in the dispatch order, its bytes, the timeout for a client
 // to attach, its delay or expiry, its dependency, and its deduplication key and ancestors. It does not write e.
 func (s *queueState) enqueue(e *store.Entry) {
@@ -263,17 +260,6 @@ func (s *queueState) track(e *store.Entry) {
 func (s *queueState) untrack(run identity.UUID) {
 	s.assigned.remove(run)
 	s.detector.Forget(run)
-}
-
-// discover starts to follow the run e if a node has begun it and the dispatcher does not know that. This happens if the
-// run was never queued, or if a restore or a failover has lost its assignment. e may be nil.
-func (s *queueState) discover(e *store.Entry) {
-	if e == nil || !e.IsOpen() || e.IsUnbegun() {
-		return
-	}
-	if !s.assigned.has(e.ID()) {
-		s.track(e)
-	}
 }
 
 // indexOpenRun lets the open run r hold its unique text, and count for the trees of its ancestors. It may be repeated.

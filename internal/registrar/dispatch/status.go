@@ -98,11 +98,9 @@ func (lm *lossMonitor) describeSilent(node identity.NodeID, runs []identity.UUID
 }
 
 // forecast answers, for each run, with the time until it is declared lost if its node stays silent, or -1 if no node
-// has the run. The caller must have loaded the runs that the dispatcher does not track yet into s.round.
+// has the run.
 func (s *queueState) forecast(runs []identity.UUID) (a queue.Answer) {
 	for _, id := range runs {
-		// Start tracking a run that began without the dispatcher's knowledge, such as one that was never queued.
-		s.discover(s.round.runAt(id))
 		left, cause := s.detector.Left(id)
 		// The failure detector gives no cause for a run that it does not watch.
 		if cause == 0 {

@@ -20,7 +20,7 @@ type Store interface {
 // committed, and nothing of an earlier term is decided later. One goroutine calls its methods. After any error, the
 // term is over.
 type LeaderTerm interface {
-	// Open calls yield for each run that is not over, without its body, and for each note that is not released. A
+	// Open calls yield for each run that is not over, without its body, each kept cancel, and each note that is not released. A
 	// note of the kind [store.NotePart] comes without its data.
 	Open(ctx context.Context, yield func(*store.Entry)) error
 	// Get returns the entry for each id, or nil if there is none. The record of a run has its body only if whole is

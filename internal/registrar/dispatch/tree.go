@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -18,8 +17,6 @@ const (
 	// gets status 429; the last eighth is kept for trees with fewer than {smallTree} open runs.
 	maxAncestry = 256 << 20
 	smallTree   = 1024
-	// joinWithin is how long a run that starts without the queue counts for its tree before the store has it.
-	joinWithin = 10 * time.Second
 )
 
 // A treeTable places new runs in the trees of the jobs that start them. If a start gets an existing run instead, the

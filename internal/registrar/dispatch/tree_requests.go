@@ -5,34 +5,9 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/tree"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
-
-// join registers r, a run that starts without the queue, as a descendant of its parent job, so that cancels and waits
-// for that job's descendants include it. The answer has the run with all of its ancestors, or a refusal. The run is
-// tracked only if it has valid ancestors and its id is new, so a repeat changes nothing.
-//
-// If r.State is set, the job got an existing run in place of a new one. Waits then include that run, but cancels do
-// not. This always succeeds, with an empty answer.
-func (s *queueState) join(r *journal.Run) queue.Answer {
-	if r.State != "" {
-		s.trees.shareEarlier(r, r.ID)
-		s.trees.shareWithBatch(r, &journal.Run{ID: r.ID, State: r.State}) // r.Batch is that of the start, and only set if it lacks the run.
-		return queue.Answer{}
-	}
-	if refused := s.trees.setAncestors(r); refused.Refusal != 0 {
-		return refused
-	}
-	// The id is new if it is neither in the store nor among the runs that are tracked on nodes.
-	if r.Ancestors != "" && s.round.entries[r.ID] == nil && !s.assigned.has(r.ID) {
-		run := journal.Run{ID: r.ID, By: r.By, Batch: r.Batch, Node: r.Node, State: journal.RunRunning, Ancestors: r.Ancestors}
-		s.assigned.addJoined(&run)
-		s.indexOpenRun(&run)
-	}
-	return queue.Answer{Run: r}
-}
 
 // cancelTree starts the cancel of the tree t, which is t.Root with its descendants, unless the request is only a query
 // (t.Cancel is nil) or repeats a cancel that is under way. It stores a marker, so that the tree takes no new runs, and
@@ -60,15 +35,21 @@ func (s *queueState) cancelTree(t *queue.Tree, roots []identity.UUID) (a queue.A
 	// A bulk change works through its runs over several transactions, and reports their count to the client. That count
 	// leaves out runs on nodes that were canceled before.
 	change := &bulkChange{key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }}
+	var atNodes []identity.UUID
 	for _, id := range s.othersOf(t, roots) {
-		if given := s.assigned.of(id); given == nil {
+		given := s.assigned.of(id)
+		if given == nil {
 			change.ids = append(change.ids, id)
-		} else if s.assigned.cancelNow(given, c) {
+			continue
+		}
+		atNodes = append(atNodes, id)
+		if s.assigned.cancelNow(given, c) {
 			change.count++
 		}
 	}
 	// The waiting runs leave the queue now, so that none goes to a node before its turn to be canceled.
 	s.bulk.extractAndStart(change)
+	change.ids = append(change.ids, atNodes...)
 	return a
 }
 

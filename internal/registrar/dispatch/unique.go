@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -76,8 +75,7 @@ func (s *queueState) freeUnique(run identity.UUID) {
 // last. holderOf lets a follow the holder instead if that is canceled or overdue, if its node is silent, or if a node
 // has it and a is unique only while it waits.
 //
-// The holders must already have been read from the store into s.round, because a node may have reported an end only to
-// the store. Those that are over lose the text.
+// The round must have read the holders. Those that it lacks lose the text.
 func (s *queueState) holderOf(a *queue.Add) (last *store.Entry) {
 	a.Waiting.Follows = identity.UUID{}
 	for _, id := range slices.Clone(s.uniques.runs[uniqueKeyOf(&a.Record.Run)]) {
@@ -132,21 +130,6 @@ func (s *queueState) isCanceledHolder(run identity.UUID) bool {
 	default:
 		return s.assigned.hasCancel(run) || s.markers.cancelOf(&e.Record.Run) != nil
 	}
-}
-
-// keepUniqueCancel stores the first cancel of the run e if it is unique and a node has it, so that later terms do not
-// give it to a start either. The reports of the node replace e, so the cancel goes into a template, which needs no request.
-func (s *queueState) keepUniqueCancel(e *store.Entry, c *queue.Cancel) {
-	isAtNode := e.IsOpen() && s.assigned.has(e.ID())
-	if !isAtNode || !s.uniques.has(e.ID()) {
-		return
-	}
-	t := cmp.Or(s.retries.of(e.ID()), &retryTemplate{Run: e.Record.Run})
-	if t.Cancel == nil {
-		t.Cancel = cancelFor(e.ID(), c)
-		s.retries.adopt(s.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
-	}
-	s.assigned.cancelLater(e.ID(), t.Cancel)
 }
 
 func isFollower(e *store.Entry) bool { return e.Waiting != nil && e.Waiting.Follows != identity.UUID{} }

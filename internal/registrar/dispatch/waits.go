@@ -40,8 +40,6 @@ const (
 
 // A waitQueue is what a waitTable needs of the queue.
 type waitQueue interface {
-	// discover starts to follow an open run that the dispatcher has not assigned, so that its end is noticed.
-	discover(e *store.Entry)
 	// endWaits lets the runs go on, or cancels them, now that their target has ended.
 	endWaits(t target, runs []identity.UUID, end *queue.Outcome)
 }
@@ -321,7 +319,7 @@ func (wt *waitTable) isOpen(t target) bool {
 }
 
 // endOf returns the outcome of the dependency t, or nil if it is unfinished. e is the entry with the id of t, or nil.
-// An unfinished run is tracked from now on, so that its end is noticed. If the history fails or cannot tell yet, the
+// If the history fails or cannot tell yet, the
 // next maintenance checks t again. A tree is a run with all its descendants. If it did not succeed, a cancel of the
 // whole tree takes precedence over the failure of one run.
 func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *queue.Outcome) {
@@ -332,7 +330,6 @@ func (wt *waitTable) endOf(ctx context.Context, t target, e *store.Entry) (end *
 	case e == nil || e.Record == nil:
 		return &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has it"}
 	case e.IsOpen():
-		wt.queue.discover(e)
 		return nil
 	case t.kind == ofTree:
 		end, err = wt.endOfTree(ctx, t, &e.Record.Run)

@@ -116,7 +116,6 @@ func (wt *waitTable) readList(ctx context.Context, t target, members []identity.
 				l.missing = cmp.Or(l.missing, ids[i], t.id)
 				l.failure = cmp.Or(l.failure, &queue.Outcome{State: journal.RunLost, Reason: "the history no longer has run " + journal.Short(ids[i])})
 			case e.IsOpen():
-				wt.queue.discover(e)
 				l.open[ids[i]] = true
 			case e.State() != journal.RunOK:
 				l.failure = cmp.Or(l.failure, e.Outcome())

@@ -159,7 +159,6 @@ func (wt *waitTable) cancelOfSharer(t target) *cancelMarker {
 
 // followShared records which shared runs t, a batch or a tree with these ancestors, still waits for, so that later
 // polls need no read of the store. A shared run is an existing one that a job of t got in place of a new run.
-// Unfinished ones are tracked from now on, so that their ends are noticed.
 func (wt *waitTable) followShared(t target, ancestors journal.Lineage, shared *Shared) {
 	w := &wt.shared
 	w.forget(t)
@@ -167,7 +166,6 @@ func (wt *waitTable) followShared(t target, ancestors journal.Lineage, shared *S
 	w.lineage[t] = ancestors
 	for _, e := range shared.Runs {
 		if e.IsOpen() {
-			wt.queue.discover(e)
 			w.isRootOpen[e.ID()] = true
 		}
 	}

@@ -48,9 +48,6 @@ func waitingWeight(w *queue.Waiting) int {
 	if p := w.Plan; p != nil {
 		size += len(p.Extras.Reach)
 	}
-	if c := w.Cancel; c != nil {
-		size += len(c.Owner) + actorWeight(&c.By) + len(c.Reason) + len(c.Proof.Job) + len(c.Proof.Origin)
-	}
 	if end := w.AfterEnd; end != nil {
 		size += len(end.State) + actorWeight(&end.Canceller) + len(end.Reason)
 	}

@@ -20,10 +20,8 @@ import (
 type Store interface {
 	dispatch.Store
 
+	// Put and Write are not for runs, which only a leader term commits.
 	Put(entries []*store.Entry, done func(error))
-	// PutReport is Put for what a node says about its runs. It calls lost for each open run among them that was declared
-	// lost. With isQuick, done may be called before the entries are on disk. None of the three may block.
-	PutReport(entries []*store.Entry, isQuick bool, lost func(*store.Entry), done func(error))
 	Write(ctx context.Context, entries []*store.Entry) error
 
 	// Get returns the entry for each id, or nil. The record of a run has its body only if whole is set.
@@ -33,12 +31,8 @@ type Store interface {
 	Calls(ctx context.Context, q journal.RunQuery) (calls []journal.Run, more bool, err error)
 	Events(ctx context.Context, id string, limit int) ([]*store.Entry, error)
 	Tallies(ctx context.Context, q queue.TallyQuery, yield func(*queue.Tally)) error
-	// Holder returns a claim of key, or nil. It prefers one whose run has started.
-	Holder(ctx context.Context, key journal.Hash) (*journal.Claim, error)
 	OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error)
-	CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error)
 	BusyNodes(ctx context.Context) (map[identity.UUID]bool, error)
-	NodesWithCancels(ctx context.Context) (map[identity.UUID]bool, error)
 	// Covers returns how far back the store has all runs of an owner, or of all owners, and whether a limit has set that.
 	Covers(ctx context.Context, owner string) (oldest time.Time, isTrimmed bool, err error)
 
@@ -58,19 +52,6 @@ type Database interface {
 	Ready() error
 	// Origin tells databases apart. It is "" while the database cannot be reached.
 	Origin() string
-}
-
-// readBack returns what the store now has of each of the entries, without the bodies of records.
-func (h *History) readBack(entries []*store.Entry) ([]*store.Entry, error) {
-	return h.entries.Get(h.lifetime, idsOf(entries), false /* no bodies */)
-}
-
-func idsOf(entries []*store.Entry) []identity.UUID {
-	ids := make([]identity.UUID, len(entries))
-	for i, e := range entries {
-		ids[i] = e.ID()
-	}
-	return ids
 }
 
 // uncertainAfter converts the error of a read to an [*uncertain.Error] that names this registrar. It returns nil for

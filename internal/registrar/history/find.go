@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/uncertain"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/internal/stored/records"
 )
@@ -51,11 +53,7 @@ func (h *History) QuickPage(q journal.RunQuery) journal.RunList {
 }
 
 func (s *search) run() (journal.RunList, queue.SortIDs) {
-	if s.q.ID != "" {
-		s.lookUp()
-	} else {
-		s.list()
-	}
+	s.read()
 	return s.result(), sortIDsOf(s.Entries)
 }
 
@@ -71,7 +69,6 @@ type search struct {
 	mu sync.Mutex // Guards nodeAnswers and nodeSnapshot.nodes while several nodes are asked.
 	// nodeAnswers has what nodes have just said about runs. It has nil for a run that its node does not have.
 	nodeAnswers map[runOnNode]*journal.Run
-	askedNodes  bool // Nodes that keep runs were needed for the answer, not only for the state of its runs.
 }
 
 func (h *History) newSearch(q journal.RunQuery, c nodeSnapshot) *search {
@@ -83,66 +80,48 @@ type runOnNode struct{ run, node identity.UUID }
 
 func onNode(r *journal.Run) runOnNode { return runOnNode{r.ID, r.Node.UUID} }
 
-// list finds the runs of a query without an id. It first fetches runs from nodes that are not known to report them. If
-// a node then reveals a newer state, the store is read again, because the query may now select other runs.
-func (s *search) list() {
-	s.askAll(s.nodeSnapshot.where(node.mustBeAsked))
+// read finds the runs of the query. If a node then reveals a newer state, the store is read again, because it has
+// probably got that meanwhile.
+func (s *search) read() {
+	if s.q.ID == "" { // The answer names the nodes that keep runs.
+		forEachParallel(s.nodeSnapshot.where(node.isNew), func(id identity.NodeID) { s.askNode(id, journal.RunQuery{}, noRuns, shortWait) })
+	}
 	s.readStore()
 	if s.refreshFromNodes() {
 		s.readStore()
 	}
+	if s.failure != nil && s.q.ID != "" {
+		s.lookUpAtNodes()
+	}
 }
 
-// lookUp finds the runs of a query with an id. If the store has none, or one whose node lacks it, a report may still be
-// on its way, so lookUp asks all nodes that may have runs. Answers of nodes go into the store, which is then read
-// again.
-func (s *search) lookUp() {
-	s.readStore()
-	isChanged := s.refreshFromNodes()
+// lookUpAtNodes adds what nodes say about the runs with the id of the query, so that running work can be followed and
+// canceled while the store is down. A failed read may still have returned entries.
+func (s *search) lookUpAtNodes() {
 	if len(s.Entries) == 0 || slices.ContainsFunc(s.Entries, s.isMissing) {
-		// From here on, any silent node makes the result uncertain.
-		s.askedNodes = true
-		nodes := s.nodeSnapshot.where(node.mayHaveRuns)
-		// If events show running work with this id, only the nodes that run it or started it need to be asked.
-		if seen := s.collector.NodesOf(s.q.ID); len(seen) > 0 && len(s.Entries) == 0 {
-			nodes = slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return !slices.Contains(seen, id.UUID) })
-		}
-		s.askAll(nodes)
-		isChanged = true
+		s.askAll()
 	}
-	if isChanged {
-		s.readStore()
-	}
-}
-
-// readStore loads the matching runs from the store. After one failure, the store is not tried again, and the answer
-// counts as incomplete. A query by id then falls back on what nodes said, so that running work can be followed and
-// canceled while the store is down.
-func (s *search) readStore() {
-	if s.failure == nil {
-		s.found, s.failure = s.readRuns(s.q, s.nodeSnapshot)
-	}
-	if s.failure == nil {
-		return
-	}
-	// A run may have ended without the store knowing. So a run whose node does not answer keeps its last state, with a
-	// warning that it may be over.
-	s.nodeSnapshot.mayLackEnds = true
-	// A failed read may still return entries. They are combined with the nodes' answers, which lack the runs' arguments
-	// and their summaries.
 	named := make(map[identity.UUID]*store.Entry)
 	for _, e := range s.Entries {
 		named[e.ID()] = e
 	}
 	for _, r := range s.nodeAnswers {
-		// A nil answer means that the node does not have the run. FromList tells Merge that the entry comes from a
-		// node's list of runs, and so lacks those details.
-		if r != nil && s.q.ID != "" && s.q.Selects(r) {
-			named[r.ID] = store.Merge(named[r.ID], partialEntry(*r, store.FromList))
+		// A nil answer means that the node does not have the run.
+		if r != nil && s.q.Selects(r) {
+			listed := &store.Entry{Record: &journal.RunRecord{Run: *r, Partial: true, NoArgs: true}, Source: store.FromList}
+			named[r.ID] = store.Merge(named[r.ID], listed)
 		}
 	}
 	s.Entries = newestFirst(slices.Collect(maps.Values(named)))
 	s.Entries, s.More = s.Entries[:min(len(named), s.q.Limit)], s.More || len(named) > s.q.Limit
+}
+
+// readStore loads the matching runs from the store. After one failure, the store is not tried again, and the answer
+// counts as incomplete.
+func (s *search) readStore() {
+	if s.failure == nil {
+		s.found, s.failure = s.readRuns(s.q, s.nodeSnapshot)
+	}
 }
 
 // selector returns the function that reports whether q selects the run of an entry.
@@ -163,13 +142,15 @@ func (s *search) isDenied(e *store.Entry) bool {
 	return isSaid && r == nil
 }
 
-// askAll asks nodes in parallel for the runs of the query, and records their answers. Nodes that are known to be silent
-// are skipped. Nodes get only the basic filters and no list of ids; the full query applies when the store is read.
-func (s *search) askAll(nodes []identity.NodeID) {
+// askAll asks the nodes that may have runs for those with the id of the query, except for nodes that are known to be silent.
+func (s *search) askAll() {
+	nodes := s.nodeSnapshot.where(func(n node) bool { return n.mayHaveRuns() && !n.isSilent })
+	// If events show running work with this id, only the nodes that run it or started it need to be asked.
+	if seen := s.collector.NodesOf(s.q.ID); len(seen) > 0 && len(s.Entries) == 0 {
+		nodes = slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return !slices.Contains(seen, id.UUID) })
+	}
 	q := journal.RunQuery{ID: s.q.ID, By: s.q.By, Active: s.q.Active, Before: s.q.Before, Limit: s.q.Limit}
-	forEachParallel(slices.DeleteFunc(nodes, func(id identity.NodeID) bool { return s.nodeSnapshot.nodes[id].isSilent }), func(id identity.NodeID) {
-		s.askNode(id, q, nil, shortWait)
-	})
+	forEachParallel(nodes, func(id identity.NodeID) { s.askNode(id, q, nil, shortWait) })
 }
 
 // askNode asks one node for the runs of q, or only for runs if that is not nil. It records the answer in s.nodeAnswers,
@@ -231,9 +212,8 @@ func (s *search) refreshFromNodes() (isChanged bool) {
 }
 
 // displayedRun returns the run of e as users should see it. The stored state holds if the run is over, waits in the
-// queue, or is on a node that answers. Otherwise the run is unknown. If the store or a registrar was recently out of
-// reach (mayLackEnds), it is only flagged as unconfirmed, because its end may still be on its way to the store. The
-// last case is for records with the verdict [store.Lost].
+// queue, or is on a node that answers. Otherwise the run is unknown. A registrar that has just started, or is cut off itself, does not know
+// who is silent, and its lists have a doubt instead. The last case is for records with the verdict [store.Lost].
 func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	r := e.Record.Run
 	n, isAlive := c.nodes[r.Node]
@@ -247,8 +227,8 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	case r.IsOver() || e.IsWaiting() || nodeAnswers:
 		return r
 	// The run is not over, so IsOpen only rules out that it was marked as lost.
-	case c.mayLackEnds && e.IsOpen():
-		r.Unconfirmed, r.Reason = true, fmt.Sprintf("its node %v does not answer, and it may have ended", r.Node)
+	case c.incomplete != nil && !isAlive && e.IsOpen():
+		return r
 	case isAlive || e.Verdict != store.Lost:
 		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v does not answer", r.Node)
 	default:
@@ -257,8 +237,7 @@ func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	return r
 }
 
-// result builds the answer from the stored runs, corrected by what their nodes just said, which may be ahead of the
-// store. An open run that its node lacks is shown as unknown, and scheduled to be marked as lost. Summaries are left
+// result builds the answer from the stored runs, with what their nodes have just said about them. Summaries are left
 // out unless the query may see private data. If the store works, the dispatcher adds when unknown runs will be declared
 // lost, and why queued ones wait.
 func (s *search) result() journal.RunList {
@@ -269,33 +248,7 @@ func (s *search) result() journal.RunList {
 		list.Oldest = time.Now().UTC()
 	}
 	for _, e := range s.Entries {
-		r := s.nodeSnapshot.displayedRun(e)
-		// Decoded times may be in the local zone, and answers give them in UTC.
-		r.InUTC()
-		// atNode is nil if the node lacks the run or gave no answer. Kept tells clients that the output can be
-		// followed.
-		switch atNode, hasAnswered := s.nodeAnswers[onNode(&r)]; {
-		// The node's version (Moves) of a retried run is older, so it describes an earlier attempt.
-		case atNode != nil && atNode.Moves < r.Moves && r.Attempts != nil:
-			r.Kept = !r.IsOver()
-		case atNode != nil && atNode.IsOver() && !r.IsOver():
-			// The lists of nodes have no summaries.
-			summary := r.Summary
-			r, r.Summary = *atNode, summary
-		case atNode != nil:
-			r.Kept, r.Attached = atNode.Kept, atNode.Attached
-			r.Progress = cmp.Or(atNode.Progress, r.Progress)
-		// A run from the queue that its node lacks is on its way there or back.
-		case r.Stored && r.State == journal.RunQueued:
-			r.Kept = true
-		case hasAnswered && !r.IsOver():
-			r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v no longer has it, and has not said how it ended", r.Node)
-			// Start the countdown to declaring the run lost, unless it has begun, and tell the client when it ends.
-			r.SettlesAt = s.forgotten.note(r.ID).UTC().Round(time.Second)
-		// Without word from the node, assume that only a queued or running run can be followed.
-		default:
-			r.Kept = r.State == journal.RunQueued || r.State == journal.RunRunning
-		}
+		r := s.withNodeAnswer(s.nodeSnapshot.displayedRun(e))
 		if !s.q.Private {
 			r.Summary = ""
 		}
@@ -308,37 +261,39 @@ func (s *search) result() journal.RunList {
 	if s.failure == nil && s.q.Waits {
 		s.explainWaits(list.Runs, s.Entries)
 	}
-	// Doubt says why the list may be incomplete. The last possible reason is an unresponsive node that may have
-	// matching runs.
 	list.Doubt = uncertain.Reason(cmp.Or(s.nodeSnapshot.incomplete, s.Incomplete))
-	if id, ok := s.silent(list.Runs); ok && list.Doubt == "" {
-		list.Doubt, list.Silent = fmt.Sprintf("node %v does not answer", id), id
-	}
 	return list
 }
 
-// silent returns an unresponsive node that makes the answer uncertain. For a list, or an id for which nodes had to be
-// searched, that is any node that may have runs. Otherwise only the nodes of the runs found matter.
-func (s *search) silent(runs []journal.Run) (_ identity.NodeID, ok bool) {
-	mayHideRuns := func(n node) bool {
-		// A node stores each run of a batch with the registrars first, so its silence hides none. One that has never
-		// answered may have done that with a store that is gone.
-		if s.q.Batch != (identity.UUID{}) && n.answered {
-			return false
+// withNodeAnswer returns the stored run r with what its node has said. That never includes an end, which counts only when
+// it is stored. Kept tells clients that the output can be followed.
+func (s *search) withNodeAnswer(r journal.Run) journal.Run {
+	r.InUTC() // Decoded times may be in the local zone.
+	switch atNode, hasAnswered := s.nodeAnswers[onNode(&r)]; {
+	// The node's version (Moves) of a retried run is older, so it describes an earlier attempt.
+	case atNode != nil && atNode.Moves < r.Moves && r.Attempts != nil:
+		r.Kept = !r.IsOver()
+	case atNode != nil:
+		r.Kept, r.Attached = atNode.Kept, atNode.Attached
+		r.Progress = cmp.Or(atNode.Progress, r.Progress)
+		// A node reports a begin only after a moment. A query by state must not get runs that it has not selected.
+		if r.State == journal.RunQueued && !atNode.Begun.IsZero() && s.selectsRunning() {
+			r.State, r.Begun = journal.RunRunning, atNode.Begun
 		}
-		return n.isSilent && n.mayHaveRuns()
+	// A run that its node lacks before the begin is on its way there or back.
+	case r.State == journal.RunQueued:
+		r.Kept = true
+	case hasAnswered && !r.IsOver():
+		r.State, r.Reason = journal.RunUnknown, fmt.Sprintf("its node %v %s", r.Node, dispatch.HowMissing)
+		r.SettlesAt = time.Now().Add(dispatch.AskEvery).UTC().Round(time.Second)
+	default:
+		r.Kept = r.State == journal.RunRunning
 	}
-	for _, id := range s.nodeSnapshot.where(mayHideRuns) {
-		if s.q.ID == "" || s.askedNodes || slices.ContainsFunc(runs, func(r journal.Run) bool { return r.Node == id }) {
-			return id, true
-		}
-	}
-	// A run is unconfirmed if its node does not answer while the store may lack its end, such as just after this
-	// registrar started or was cut off.
-	if i := slices.IndexFunc(runs, func(r journal.Run) bool { return r.Unconfirmed }); i >= 0 {
-		return runs[i].Node, true
-	}
-	return identity.NodeID{}, false
+	return r
+}
+
+func (s *search) selectsRunning() bool {
+	return s.q.States == "" || strings.Contains(s.q.States, journal.RunRunning)
 }
 
 // Record implements [journal.Finder]. For a [queue.CallID] or a [queue.AttemptID], it returns the record of that failed

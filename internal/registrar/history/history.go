@@ -46,8 +46,6 @@ type Config struct {
 	Machines dispatch.Machines
 	// Traces is that of [dispatch.Config], too.
 	Traces trace.TracerProvider
-	// IsServer reports whether a node is that of a server, and so may read all runs. It is nil if all nodes may.
-	IsServer func(identity.NodeID) bool
 	// IsTemporary says that the directory of Store does not outlast the machine.
 	IsTemporary bool
 	// Fail gets an error that matches [ErrOtherStore], and the registrar must then stop. If nil, stores are not compared.
@@ -73,10 +71,7 @@ type History struct {
 	collector    *journal.Collector
 	nodes        nodeTable
 	gone         goneTable
-	forgotten    forgottenTable
-	outage       outage
 	cancelList   *cancelList
-	receipts     chan func()
 	deathNotices chan func()
 	log          *slog.Logger
 
@@ -94,7 +89,7 @@ type History struct {
 	unanswered   atomic.Pointer[time.Time]           // When the dispatcher has last failed to say why runs wait.
 }
 
-// Open opens the history, which then takes events and reports. The caller must close it.
+// Open opens the history, which then takes events. The caller must close it.
 func Open(cfg Config) *History {
 	h := &History{cfg: cfg}
 	h.log = cmp.Or(cfg.Store.Logger, slog.New(slog.DiscardHandler))
@@ -110,21 +105,18 @@ func Open(cfg Config) *History {
 	// A registrar with a database must first check that the others use the same one, and calls cfg.Fail to stop if they
 	// do not. A nil Fail turns that check off. Files need no such wait, because they decide nothing without a majority.
 	h.isCompared.Store(cfg.Database == nil || cfg.Fail == nil)
-	// Background goroutines work off these channels: receipts acknowledges reports, and deathNotices marks the runs of
-	// ended nodes as lost. calls buffers records of failed calls.
-	h.receipts = make(chan func(), maxReceipts)
+	// Background goroutines work off the records of failed calls, and the notices that nodes have ended.
 	h.calls = fairbox.New[*journal.RunRecord](maxCallBytes)
 	h.deathNotices = make(chan func(), maxDeathNotices)
 	h.cancelList = &cancelList{entries: h.entries, changed: make(chan struct{}, 1)}
 	h.tailStore = newTailStore(h.entries)
 	h.gone.all = make(map[identity.UUID]string)
-	h.forgotten.due = make(map[identity.UUID]time.Time)
 	h.nodes.all = make(map[identity.NodeID]*node)
 	h.lifetime, h.stop = context.WithCancel(context.Background())
 	return h
 }
 
-// workers is how many receipts and notices about ended nodes each wait for the store at a time.
+// workers is how many notices about ended nodes are handled at a time.
 const workers = 32
 
 // Serve makes the history answer nodes and other registrars. c is the collector that feeds it. Serve starts the
@@ -149,12 +141,7 @@ func (h *History) Serve(c *journal.Collector) error {
 		return err
 	}
 	h.unsubscribes = append(h.unsubscribes, stop)
-	// These goroutines ping the other registrars, deliver stored cancels to nodes, check which nodes are alive, look
-	// for open runs that their nodes no longer have, and store the records of failed calls.
-	h.running.Go(h.watchRegistrars)
 	h.running.Go(h.watchNodes)
-	h.running.Go(h.watchLiveness)
-	h.running.Go(h.watchForgotten)
 	h.running.Go(h.writeCalls)
 	h.running.Go(func() { h.writeTails(h.lifetime) })
 	h.running.Go(func() { h.cancelList.write(h.lifetime) })
@@ -165,24 +152,10 @@ func (h *History) Serve(c *journal.Collector) error {
 	if h.cfg.Fail != nil {
 		h.running.Go(h.compareStores)
 	}
-	// These workers acknowledge the reports of nodes, and mark the runs of ended nodes as lost.
 	for range workers {
-		h.running.Go(func() { h.work(h.receipts) })
-		h.running.Go(func() { h.work(h.deathNotices) })
+		h.running.Go(h.handleDeathNotices)
 	}
 	return nil
-}
-
-// work does one task after the other, until the history closes.
-func (h *History) work(tasks <-chan func()) {
-	for {
-		select {
-		case do := <-tasks:
-			do()
-		case <-h.lifetime.Done():
-			return
-		}
-	}
 }
 
 // Close stops the history, and writes what has arrived.
@@ -219,61 +192,4 @@ func (h *History) Ready() error { return h.storeReady() }
 func (h *History) AddEvent(e *journal.Event) {
 	h.entries.Put([]*store.Entry{{Event: new(*e), Node: e.Node}}, nil)
 	h.cancelList.summarize(func(t *cancels.Table) { t.AddEvent(e) })
-}
-
-// AddRun implements [journal.History].
-func (h *History) AddRun(r journal.Run) {
-	h.entries.Put([]*store.Entry{partialEntry(r, store.FromEvent)}, nil)
-}
-
-// partialEntry returns the entry for a run that is known only from an event or a list, without its arguments and their
-// summary. It clears Kept (the node has the output) and Attached (the number of readers), which would go stale in the
-// store.
-func partialEntry(r journal.Run, source store.Source) *store.Entry {
-	r.Kept = false
-	r.Attached = 0
-	r.Summary = ""
-	return &store.Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: source}
-}
-
-// entriesOf converts a node's report to entries for the store: full records, ends of runs without details, idempotency
-// keys that are free again because their runs will never begin, and cancels to keep for other nodes.
-func entriesOf(r *journal.Report) (entries []*store.Entry) {
-	for _, record := range r.Records {
-		// Whether the node has the output, and how many clients read it, would go stale in the store.
-		record.Run.Kept, record.Run.Attached = false, 0
-		entries = append(entries, &store.Entry{Record: &record, Source: store.FromReport})
-	}
-	// FromList ranks below FromReport, so the run's full record takes precedence.
-	for _, end := range r.Ends {
-		entries = append(entries, partialEntry(end, store.FromList))
-	}
-	for _, c := range r.Released {
-		entries = append(entries, &store.Entry{Claim: &c, Released: true})
-	}
-	for _, c := range r.Cancels {
-		entries = append(entries, &store.Entry{Cancel: &c})
-	}
-	return entries
-}
-
-// AddReport stores a node's report, and calls confirm once the store accepts it. If the report has an open run that was
-// already declared lost, the node gets a cancel for it. Only reports about the sender's own runs, and empty ones,
-// update what is known about the node.
-func (h *History) AddReport(from identity.NodeID, r *journal.Report, confirm func()) {
-	// noteReport records that the sender manages runs, and whether it takes queued ones. But r.Ends, the outcomes that
-	// other nodes could not store, are relayed by gateways and commands, which have no runs of their own. A report of
-	// only freed idempotency keys or cancels may omit whether the node takes queued runs.
-	if len(r.Ends) == 0 && (len(r.Records) > 0 || len(r.Released)+len(r.Cancels) == 0) {
-		h.noteReport(from, r)
-	}
-	lost := func(e *store.Entry) { h.cancelIfLost(from, e) }
-	// With Quick, the node asks for the confirmation as soon as lists show the records, even before they are on disk.
-	h.entries.PutReport(entriesOf(r), r.Quick, lost, func(err error) {
-		if err == nil { // Otherwise another registrar confirms the report, or the node repeats it.
-			confirm()
-		}
-	})
-	// The dispatcher must learn of runs that bypassed the queue.
-	h.flagForDispatcher(from, r)
 }

@@ -60,13 +60,10 @@ func (h *History) LoseRunsOf(node identity.UUID, how string) error {
 	return err
 }
 
-// ReleaseNode drops the cancels that wait for a node that has gone, unless it still has open runs. It ends no run.
-func (h *History) ReleaseNode(ctx context.Context, node identity.UUID) (isReleased bool, err error) {
-	if open, err := h.entries.OpenOn(ctx, node, 1); err != nil || len(open) > 0 {
-		return false, err
-	}
-	h.dropCancels(node)
-	return true, nil
+// HasOpenRuns reports whether the store has an open run at node.
+func (h *History) HasOpenRuns(ctx context.Context, node identity.UUID) (bool, error) {
+	open, err := h.entries.OpenOn(ctx, node, 1)
+	return len(open) > 0, err
 }
 
 // AnyAnswers pings nodes, and reports whether one of them replies in time.

@@ -105,7 +105,7 @@ func (t *Tracker) releaseRecords(ctx context.Context, due []*enroll.Machine, now
 		}) {
 			continue
 		}
-		switch isIdle, err := t.releaseNodes(ctx, nodes); {
+		switch isIdle, err := t.areSettled(ctx, nodes); {
 		case err != nil:
 			return nil, err
 		case isIdle:
@@ -116,10 +116,10 @@ func (t *Tracker) releaseRecords(ctx context.Context, due []*enroll.Machine, now
 	return gone, t.cfg.Store.WriteMachineNotes(ctx, deleted)
 }
 
-// releaseNodes drops what the store keeps for the return of nodes, and reports whether none of them has an open run.
-func (t *Tracker) releaseNodes(ctx context.Context, nodes []observation) (bool, error) {
+// areSettled reports whether none of nodes has an open run.
+func (t *Tracker) areSettled(ctx context.Context, nodes []observation) (bool, error) {
 	for _, s := range nodes {
-		if isReleased, err := t.cfg.Store.ReleaseNode(ctx, s.Node.UUID); !isReleased {
+		if isBusy, err := t.cfg.Store.HasOpenRuns(ctx, s.Node.UUID); isBusy || err != nil {
 			return false, err
 		}
 	}

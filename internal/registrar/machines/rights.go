@@ -107,11 +107,11 @@ func decoded[Q any](allows func(*Q) bool) func([]byte) bool {
 	}
 }
 
-// allowsHistory reports whether a machine may ask q. It may ask for a record by its full id, for a key by its hash, and
+// allowsHistory reports whether a machine may ask q. It may ask for a record by its full id, and
 // for runs of a fully named run, tree or batch. q is compared with a copy of the allowed fields, so any other field
 // causes a refusal.
 func allowsHistory(q *journal.HistoryQuestion) bool {
-	allowed := journal.HistoryQuestion{Record: q.Record, Key: q.Key}
+	allowed := journal.HistoryQuestion{Record: q.Record}
 	if q.Runs != nil && allowsRuns(q.Runs) {
 		allowed.Runs = q.Runs
 	}
@@ -162,7 +162,7 @@ func allowsRequest(r queue.Request) bool {
 	switch r := r.(type) {
 	case queue.Ping, queue.Declare, queue.DeclareActors, *queue.Exchange, queue.Fetch, *queue.Gone, *queue.Piece: // Doing runs.
 		return true
-	case *queue.Add, *queue.Part, queue.ClaimKey, queue.Join: // Starting runs.
+	case *queue.Add, *queue.Part, *queue.Share: // Starting runs.
 		return true
 	case *queue.Adds:
 		return !slices.ContainsFunc(r.All, func(data queue.EncodedAdd) bool {

@@ -42,7 +42,7 @@ type Store interface {
 	WriteMachineNotes(ctx context.Context, notes []history.MachineNote) error
 	AnyAnswers(nodes []identity.NodeID) bool
 	LoseRunsOf(node identity.UUID, how string) error
-	ReleaseNode(ctx context.Context, node identity.UUID) (isReleased bool, err error)
+	HasOpenRuns(ctx context.Context, node identity.UUID) (bool, error)
 }
 
 // A Config configures a [Tracker]. It needs all fields but OnExpired.

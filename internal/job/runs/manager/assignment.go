@@ -187,6 +187,7 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	// This node no longer answers for the run, so it deletes its record on disk and stops telling the registrars that
 	// it has the run.
 	c.outbox.release(id)
+	delete(c.changed, id)
 	c.returned = append(c.returned, queue.Return{Run: id, Version: taken.version, Mismatch: taken.mismatch, IsBlameless: !c.isOpen()})
 	// The run no longer counts among those that this node has taken for the pool.
 	c.decrementBusy(taken.reserver.pool)
@@ -198,22 +199,37 @@ func (c *consumer) giveBack(id identity.UUID, taken *assignment) {
 	chans.Signal(c.wake)
 }
 
-// addEnd saves the end of a queued run in the outbox, which keeps it until the store has it, and adds it to the next
-// request to the dispatcher. A large record is sent directly to the registrars' history instead, and the request
-// carries only its state. That is not done if a retry may follow, because only the dispatcher can tell whether such an
-// end is final. c.mu is held.
+// withdraw frees the id and the key of r, which has bypassed the queue and has never begun (W2). c.mu is held.
+func (c *consumer) withdraw(r *run) {
+	c.outbox.release(r.id)
+	if !r.mayBeStored {
+		delete(c.held, r.id)
+		return
+	}
+	c.returned = append(c.returned, queue.Return{Run: r.id, Version: r.version})
+	chans.Signal(c.wake)
+}
+
+// addEnd saves the end of a run in the notes until the store has it, and adds it to the next request to the dispatcher. Of
+// a large record, that request carries only the state. That is not done if a retry may follow, which would leave no place
+// for the rest. taken is nil unless the run is from the queue. c.mu is held.
 func (c *consumer) addEnd(taken *assignment, record journal.RunRecord) {
 	record.Trim()
-	requeue := taken.takeRequeue()
-	c.outbox.addEnd(record, requeue)
-	if record.Size() > maxEndSize && !record.Run.MayRetry() {
-		c.node.Internal(door.Key{}).Journal().Report(record)
-		// The flags say that this copy lacks the arguments, the result and the output.
-		record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
+	delete(c.changed, record.Run.ID)
+	e := ended{record: record}
+	if taken != nil {
+		e.reserver, e.requeue = taken.reserver, taken.takeRequeue()
+		c.prefetch.noteEnd(taken, record.Run.State)
 	}
-	c.ended = append(c.ended, ended{record: record, reserver: taken.reserver, requeue: requeue})
-	c.prefetch.noteEnd(taken, record.Run.State)
-	taken.reserver.reserveCounted()
+	c.outbox.notes.End(&record, e.requeue)
+	if record.Size() > maxEndSize && !record.Run.MayRetry() {
+		c.outbox.addLarge(&record)
+		e.record = journal.RunRecord{Run: record.Run, NoArgs: true, Partial: true, NoRetry: record.NoRetry}
+	}
+	c.ended = append(c.ended, e)
+	if taken != nil {
+		taken.reserver.reserveCounted()
+	}
 	chans.Signal(c.wake)
 }
 
@@ -234,7 +250,7 @@ func (c *consumer) forbidRetry(id identity.UUID, why error) {
 				e.requeue.Cancel = cancel
 			}
 		}
-		c.outbox.addEnd(e.record, e.requeue)
+		c.outbox.notes.End(new(e.record), e.requeue)
 	}
 }
 

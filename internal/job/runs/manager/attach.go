@@ -150,9 +150,7 @@ func (s *sender) step(ctx context.Context) (wait <-chan struct{}, err error) {
 		return changed, nil
 	}
 	if next.End != nil && next.End.Run.IsOver() {
-		// stateForClient stores the end before the reader sees it, so that a crash cannot undo it. If that fails,
-		// Unconfirmed asks the reader to store it.
-		next.End.Run.Unconfirmed = s.m.stateForClient(s.r).Unconfirmed
+		s.m.awaitStored(s.r) // A crash must not undo an end that the reader has seen.
 	}
 	logged := s.m.logs.findMissing(s.r.currentLogID(), &next, &s.at)
 	size := next.Size() + logged.size

@@ -22,7 +22,7 @@ import (
 // If the run went back to the queue instead, that state names no node. If it is overdue, the error is a [*cluster.TooSlow].
 func (m *Manager) cancel(ctx context.Context, c runs.Cancellation) (journal.Run, error) {
 	// The run may still be on its way from the dispatcher, so the lookup waits for a pending delivery.
-	r, err := m.findArriving(ctx, c.ID)
+	r, err := m.findStarting(ctx, c.ID)
 	if err != nil {
 		return journal.Run{}, err
 	}
@@ -124,7 +124,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 	m.mu.Lock()
 	for _, r := range m.all {
 		// An ended attempt whose retry is undecided counts as open, because the cancel must prevent that retry.
-		isOpen := r.state == assigned || r.state == running || r.undecidedEnd != nil
+		isOpen := !r.state.isFinal() || r.undecidedEnd != nil
 		if isOpen && filter.Selects(&r.Run) {
 			stop(r)
 		}
@@ -142,9 +142,7 @@ func (m *Manager) cancelBatch(ctx context.Context, b runs.BatchCancellation) (an
 			return answer, err
 		}
 	}
-	// Store the final states with the registrars, so that a crash of this node cannot undo the cancels. If that fails,
-	// the client gets them, and sends them there itself.
-	answer.Unstored = m.storeEnds(slices.Collect(maps.Keys(causes))...)
+	m.awaitStored(slices.Collect(maps.Keys(causes))...)
 	return answer, nil
 }
 
@@ -154,48 +152,30 @@ func (r *run) isCleaningUp() bool {
 	return ok && !cause.Kill
 }
 
-const (
-	keepApplied         = 4 * time.Minute // How long a manager remembers a kept cancel at least.
-	fetchCancelsTimeout = time.Second     // How long it waits for its kept cancels.
-)
-
-// TakeCancels applies the cancels that the registrars have kept for this node, each only once. It implements
-// [journal.RunKeeper]. Registrars keep a cancel for a node that the canceller could not reach. A stopped manager
-// ignores them, since it canceled all runs already.
-func (m *Manager) TakeCancels(cancels []journal.KeptCancel) {
-	all := make([]queue.Cancel, len(cancels))
-	for i := range cancels {
-		all[i] = *queue.FromKept(&cancels[i])
+// applyCancels cancels the open runs that the dispatcher names, which repeats each cancel until the run ends. It forbids
+// their retries, and does not wait. A stopped manager has canceled all runs already. m.mu is not held.
+func (m *Manager) applyCancels(cancels []queue.Cancel) {
+	if len(cancels) == 0 {
+		return
 	}
-	traced, end := m.traceCancels(all)
+	traced, end := m.traceCancels(cancels)
 	defer end()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i, c := range all {
-		// Each registrar sends it, and a repeat must not reach runs that were added since.
-		if m.applied[c.ID].IsZero() && m.stopped.Err() == nil {
-			m.applyCancel(&c, traced[i])
+	for i := range cancels {
+		if r := m.all[cancels[i].Run]; r != nil && !r.Run.IsOver() && m.stopped.Err() == nil {
+			m.applyCancel(r, &cancels[i], traced[i].reach(r))
 		}
-		m.applied[c.ID] = time.Now()
 	}
-	maps.DeleteFunc(m.applied, func(_ identity.UUID, at time.Time) bool { return time.Since(at) > keepApplied })
 }
 
-// applyCancel cancels the open runs that c, a cancel from the registrars, selects. It forbids their retries, and does
-// not wait. A run is reported as replaced by a newer one only if that was the reason for its first cancel. A ctx can be
-// canceled only once, so a later kill is sent to the work separately. m.mu is held.
-func (m *Manager) applyCancel(c *queue.Cancel, traced *tracedCancel) {
-	for _, r := range m.all {
-		if !c.Selects(&r.Run) || r.Run.IsOver() {
-			continue
-		}
-		why := traced.reach(r)
-		if r.ctx.Err() == nil {
-			// Replaces says that the cancel comes from a newer run of the same group.
-			r.isReplaced = c.Replaces
-		} else if why.Kill {
-			m.working.Go(func() { m.kill(m.stopped, r, why) })
-		}
-		m.cancelForGood(r, why)
+// applyCancel cancels r for c. A run is reported as replaced by a newer one only if that was the reason for its first
+// cancel. A ctx can be canceled only once, so a later kill is sent to the work separately. m.mu is held.
+func (m *Manager) applyCancel(r *run, c *queue.Cancel, why *cluster.Canceled) {
+	if r.ctx.Err() == nil {
+		r.isReplaced = c.Replaces
+	} else if why.Kill {
+		m.working.Go(func() { m.kill(m.stopped, r, why) })
 	}
+	m.cancelForGood(r, why)
 }

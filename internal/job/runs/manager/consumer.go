@@ -12,7 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -38,6 +37,11 @@ const (
 	revokeAfter = 500 * time.Millisecond
 	// maxEndSize is the size of the largest record that an exchange carries whole, unless its run may be retried.
 	maxEndSize = 128 << 10
+	// confirmTimeout is how long a client waits for the dispatcher to confirm the state of its run.
+	//
+	// Limit (failures): Wait for the store before the end of a run is told: {}. The end is told, and its node repeats the
+	// report. Later ends do not wait until the store is back.
+	confirmTimeout = 1500 * time.Millisecond
 	// maxPresized is for how many ends a request makes room before it knows that they fit.
 	maxPresized = 1024
 )
@@ -52,6 +56,12 @@ type runHost interface {
 	openSlot(actor *cluster.Portal, endpoint string) goworker.Slot
 	// openCounter returns a counter for a lane of a Go actor, or nil unless that is on this node.
 	openCounter(actor *cluster.Portal, lane string, granted chan struct{}) goworker.Counter
+	// stateOf returns the state of an attempt that has begun, and restate marks all of these as changed. The manager's
+	// lock is held.
+	stateOf(id identity.UUID) (_ journal.RunRecord, ok bool)
+	restate(withEnds bool)
+	// applyCancels cancels runs, and does not wait. The manager's lock is not held.
+	applyCancels([]queue.Cancel)
 	// adoptCancel precedes decide if the stored end of a run names a canceller. The manager's lock is held.
 	adoptCancel(stored *journal.Run)
 	// decide says whether the dispatcher retries a run whose attempt has ended. The manager's lock is held.
@@ -59,7 +69,7 @@ type runHost interface {
 }
 
 // A consumer is a node's end of the queue. It reserves workers for the runs that the dispatcher offers, asks for these
-// runs, and hands them to its host. It is responsible for each run until the dispatcher confirms its end or its return.
+// runs, and hands them to its host. It is responsible for each run of the node until the dispatcher confirms its end or its return.
 type consumer struct {
 	host       runHost
 	node       *cluster.Node
@@ -75,11 +85,10 @@ type consumer struct {
 	wake       chan struct{}   // Tells exchangeAll that there is something to send.
 	isClosed   atomic.Bool     // The node takes no more runs.
 
-	mu             *sync.Mutex // The manager's lock, so that a run and its end change in one step. It guards what follows.
-	cancelsFetched time.Time   // When the registrars last delivered the cancels that they keep for this node.
-	hasLostAnswer  bool        // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
-	reservers      map[offerKey]*reserver
-	isDropDue      bool // A timer will call dropUnsent.
+	mu            *sync.Mutex // The manager's lock, so that a run and its end change in one step. It guards what follows.
+	hasLostAnswer bool        // An exchange has failed that may have given it runs. It asks for no more until it has returned these.
+	reservers     map[offerKey]*reserver
+	isDropDue     bool // A timer will call dropUnsent.
 
 	// These wait for the next exchange.
 	reservations []*reservation // The oldest first.
@@ -87,27 +96,31 @@ type consumer struct {
 	ended        []ended
 	returned     []queue.Return
 	mismatched   []journal.Run         // The runs of returned that the store may still have as running.
-	unbegun      map[identity.UUID]int // The runs that the dispatcher has asked about, and their versions.
+	changed      map[identity.UUID]int // How often the state of each attempt has changed since it was confirmed.
+	expected     map[identity.UUID]int // The runs that the dispatcher has asked about, and their versions.
 	owesPosition bool                  // The dispatcher has asked for it.
 
-	held          map[identity.UUID]bool // The runs whose end or return the dispatcher has not confirmed.
-	busy          map[*pool.Pool]int     // How many of them each pool has, without those in prefetch buffers.
-	lastRoundTrip time.Duration          // How long the last exchange has taken.
-	lastStart     time.Time              // When the last run was started.
-	turns         uint64                 // How many runs have come for reserved workers.
-	pending       chan struct{}          // Closed when the exchange that may bring runs is over; nil if there is none.
+	held      map[identity.UUID]bool // The runs whose end or return the dispatcher has not confirmed.
+	busy      map[*pool.Pool]int     // How many of them each pool has, without those in prefetch buffers.
+	session   queue.Session
+	answered  chan struct{} // Closed at the next answer; nil if no client waits for that.
+	isUnheard bool          // A client has waited in vain, and no answer has come since.
+
+	lastRoundTrip time.Duration // How long the last exchange has taken.
+	lastStart     time.Time     // When the last run was started.
+	turns         uint64        // How many runs have come for reserved workers.
+	pending       chan struct{} // Closed when the exchange that may bring runs is over; nil if there is none.
 }
 
-// An ended is the end of a run that was taken.
+// An ended is the end of an attempt that the dispatcher has yet to confirm.
 type ended struct {
-	record     journal.RunRecord
-	reserver   *reserver
-	isReported bool           // The journal has it, too.
-	requeue    *queue.Requeue // Nil unless the run is to wait again without a retry.
+	record   journal.RunRecord
+	reserver *reserver      // Nil unless the run is from the queue.
+	requeue  *queue.Requeue // Nil unless the run is to wait again without a retry.
 }
 
 // notify handles a notice from the dispatcher. It starts to reserve workers for the offered runs, until ctx is done. It
-// also records the assigned runs that the dispatcher has not seen begin, so that the node's next request to the
+// also records the runs that the dispatcher expects here, so that the node's next request to the
 // dispatcher gives back those that never arrived. A run's version says which of its assignments is meant. c.mu is held.
 func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 	for _, o := range n.Offers {
@@ -124,8 +137,8 @@ func (c *consumer) notify(ctx context.Context, n *queue.Notice) {
 		c.owesPosition = true
 		chans.Signal(c.wake)
 	}
-	for _, r := range n.Unbegun {
-		c.unbegun[r.Run] = r.Version
+	for _, r := range n.Expected {
+		c.expected[r.Run] = r.Version
 		chans.Signal(c.wake)
 	}
 }
@@ -144,8 +157,38 @@ func (c *consumer) close() {
 // isOpen reports whether the node still takes runs. It needs no lock.
 func (c *consumer) isOpen() bool { return !c.isClosed.Load() }
 
-// holds reports whether a run is from the queue, and the dispatcher has yet to confirm its end or return. c.mu is held.
+// holds reports whether the dispatcher has yet to confirm the end or the return of a run. c.mu is held.
 func (c *consumer) holds(id identity.UUID) bool { return c.held[id] }
+
+// noteChange makes the next request carry the state of an attempt. c.mu is held.
+func (c *consumer) noteChange(id identity.UUID) {
+	c.changed[id]++
+	chans.Signal(c.wake)
+}
+
+// awaitConfirmed waits until isStored, which is called with c.mu held, returns true. It gives up after confirmTimeout, and
+// at once if the dispatcher has not answered since another such wait.
+func (c *consumer) awaitConfirmed(isStored func() bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if isStored() {
+		return true
+	}
+	ctx, stop := lag.WithTimeout(context.Background(), confirmTimeout)
+	defer stop()
+	for !c.isUnheard && !isStored() {
+		if c.answered == nil {
+			c.answered = make(chan struct{})
+			chans.Signal(c.wake) // This ends a linger.
+		}
+		answered := c.answered
+		c.mu.Unlock()
+		isAnswered := awaitSignal(ctx, answered)
+		c.mu.Lock()
+		c.isUnheard = c.isUnheard || !isAnswered
+	}
+	return isStored()
+}
 
 // addReservation gives the reserved worker to a prefetched run, or makes the next request ask for a run. c.mu is held.
 func (c *consumer) addReservation(p *reservation) {
@@ -180,7 +223,7 @@ func (c *consumer) exchangeAll(ctx context.Context) {
 
 // exchange sends the dispatcher one request with the ended runs, the runs that the node gives back unstarted, and the
 // free workers, and starts the runs in the answer. If the request fails, the dispatcher may be gone, so exchange
-// reports the ended runs straight to the registrars' history, and waits briefly for a dispatcher. It returns false if
+// waits briefly for one. It returns false if
 // there was nothing to send, or ctx is done.
 func (c *consumer) exchange(ctx context.Context) bool {
 	q := c.dispatcher
@@ -200,8 +243,7 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	// Some runs may work only for a limited time without contact to the registrars. That time counts from req.sent, on
 	// the clock that the pools use. The variable sent only measures the round trip.
 	req.sent = c.now()
-	// Watch reports the progress of a large transfer, so that a stopping node keeps waiting for it.
-	a, err := q.Try(lag.Watch(ctx, c.node.Internal(door.Key{}).Journal().Transfers().Moved), &req.Exchange)
+	a, err := q.Try(ctx, &req.Exchange)
 	if err == nil {
 		c.position.advance(a.Position)
 		c.applyAnswer(ctx, req, &a, time.Since(sent))
@@ -210,9 +252,6 @@ func (c *consumer) exchange(ctx context.Context) bool {
 	// Free the workers that got no run, and wake those who wait for the answer.
 	c.endRequest(req, err != nil)
 	c.prefetch.startRuns()
-	if err != nil {
-		c.reportEnded()
-	}
 	c.mu.Unlock()
 	if err != nil {
 		awaitDispatcher(ctx, q)
@@ -226,6 +265,7 @@ const notesPerWrite = 16
 
 // applyAnswer forgets what the dispatcher has now stored, applies its decisions about retries, and starts the new runs.
 func (c *consumer) applyAnswer(ctx context.Context, req *request, a *queue.Answer, roundTrip time.Duration) {
+	c.host.applyCancels(a.Cancels) // They are not for the new attempts in a.
 	c.outbox.notes.Gather(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -278,7 +318,8 @@ func (c *consumer) linger(ctx context.Context) {
 	for ctx.Err() == nil {
 		c.mu.Lock()
 		left := min(3*c.lastRoundTrip, maxLinger) - time.Since(c.lastStart)
-		isDue := left <= 0 || c.prefetch.isLow || c.isComplete()
+		isUrgent := c.answered != nil || c.prefetch.isLow
+		isDue := left <= 0 || isUrgent || c.isComplete()
 		c.mu.Unlock()
 		if isDue {
 			return
@@ -304,23 +345,11 @@ func (c *consumer) isComplete() bool {
 		return true
 	}
 	for i := range c.ended {
-		if s := c.ended[i].reserver; s.reservations < s.demand() {
+		if s := c.ended[i].reserver; s != nil && s.reservations < s.demand() {
 			return false
 		}
 	}
 	return true
-}
-
-// reportEnded reports ended runs straight to the registrars' history, because the dispatcher has not confirmed them and
-// may be gone. It sends each end once. It skips partial records, which have only a state, and attempts that may be
-// retried, because only the dispatcher decides whether such an end is final. c.mu is held.
-func (c *consumer) reportEnded() {
-	for i := range c.ended {
-		if e := &c.ended[i]; !e.isReported && !e.record.Partial && !e.record.Run.MayRetry() {
-			c.node.Internal(door.Key{}).Journal().Report(e.record)
-			e.isReported = true
-		}
-	}
 }
 
 // awaitDispatcher delays the retry of a failed request. It pauses briefly, and then waits until a dispatcher answers a
@@ -355,12 +384,12 @@ func (c *consumer) decrementBusy(p *pool.Pool) {
 // isSettled reports whether the dispatcher has given the node no run that is neither begun nor returned. The manager's
 // lock is held.
 func (c *consumer) isSettled() bool {
-	return c.pending == nil && !c.hasLostAnswer && len(c.returned)+len(c.unbegun) == 0
+	return c.pending == nil && !c.hasLostAnswer && len(c.returned)+len(c.expected) == 0
 }
 
 // isDone reports whether the node owes the dispatcher nothing: every assigned run has begun or was returned, and all
 // ends so far are confirmed. c.mu is held.
-func (c *consumer) isDone() bool { return c.isSettled() && len(c.ended) == 0 }
+func (c *consumer) isDone() bool { return c.isSettled() && len(c.ended)+len(c.outbox.large) == 0 }
 
 // awaitRequest waits until the pending request for runs, if there is one, is answered and its runs are registered. The
 // manager then knows every run assigned to it so far. c.mu is not held.
@@ -375,3 +404,6 @@ func (c *consumer) awaitRequest(ctx context.Context) {
 		}
 	}
 }
+
+// awaitsStore reports whether the store lacks the end of the run id, or a part of it. c.mu is held.
+func (c *consumer) awaitsStore(id identity.UUID) bool { return c.held[id] || c.outbox.large[id] != nil }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -16,9 +17,10 @@ import (
 // A request is an exchange with what it was made of.
 type request struct {
 	queue.Exchange
-	reservers    []*reserver      // For each Want that asks for runs.
-	reservations [][]*reservation // For each Want.
-	offers       []int            // For each Want, how many offers its reserver had got.
+	reservers    []*reserver           // For each Want that asks for runs.
+	reservations [][]*reservation      // For each Want.
+	offers       []int                 // For each Want, how many offers its reserver had got.
+	changes      map[identity.UUID]int // For each of States, the count in consumer.changed.
 	sent         process.Instant
 	laneBytes    int // The estimated size of the Wants for lanes.
 }
@@ -57,15 +59,7 @@ func (req *request) workers() (n int) {
 // many records of ended runs as fit into room bytes, but at least one if any waits. If the last answer was lost, it may
 // have assigned runs, so the request asks about these and wants no new ones. c.mu is held.
 func (c *consumer) nextRequest(room int) *request {
-	// The dispatcher asked about these assigned runs. No request is under way, so one that the node lacks will never
-	// arrive, and is returned to the queue. It stays in c.held, the runs that this node answers for, until the return
-	// is confirmed.
-	for id, version := range c.unbegun {
-		if !c.held[id] {
-			c.held[id], c.returned = true, append(c.returned, queue.Return{Run: id, Version: version, IsBlameless: true})
-		}
-	}
-	clear(c.unbegun)
+	c.checkExpected()
 	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: c.nextReturns(room / 2), IsUnsure: c.hasLostAnswer}}
 	// busy counts the runs that each pool will have once this request has delivered its ends.
 	busy := maps.Clone(c.busy)
@@ -76,8 +70,11 @@ func (c *consumer) nextRequest(room int) *request {
 			break
 		}
 		req.AddEnd(e.record, e.requeue)
-		busy[e.reserver.pool]--
+		if e.reserver != nil {
+			busy[e.reserver.pool]--
+		}
 	}
+	c.addStates(req, room)
 	if !c.hasLostAnswer {
 		// Ask for runs for the workers that are reserved, and list those workers in req.reservations.
 		c.addWants(req, busy)
@@ -88,7 +85,7 @@ func (c *consumer) nextRequest(room int) *request {
 		req.Wants = append(req.Wants, w)
 	}
 	clear(c.declined)
-	if len(req.Wants)+len(req.Ended)+len(req.Returned) == 0 && !req.IsUnsure && !c.owesPosition {
+	if len(req.Wants)+len(req.States)+len(req.Ended)+len(req.Returned) == 0 && !req.IsUnsure && !c.owesPosition {
 		return nil
 	}
 	seen := c.position.latest.Load()
@@ -99,6 +96,61 @@ func (c *consumer) nextRequest(room int) *request {
 		c.pending = make(chan struct{})
 	}
 	return req
+}
+
+// checkExpected answers for the runs that the dispatcher has asked about. No request is under way, so one that the node
+// lacks will never arrive. It stays in c.held until its return is confirmed. c.mu is held.
+func (c *consumer) checkExpected() {
+	for id, version := range c.expected {
+		if c.held[id] {
+			continue
+		}
+		if end, ok := c.host.stateOf(id); ok && end.Run.Moves > version { // The store has lost that end.
+			c.changed[id]++
+			continue
+		}
+		c.held[id] = true
+		c.returned = append(c.returned, queue.Return{Run: id, Version: version, IsBlameless: true, IsMissing: true})
+	}
+	clear(c.expected)
+}
+
+// addStates adds as many changed states to req as fit into room bytes, but at least one if it has no end. c.mu is held.
+func (c *consumer) addStates(req *request, room int) {
+	for id, count := range c.changed {
+		state, ok := c.host.stateOf(id)
+		if !ok {
+			delete(c.changed, id)
+			continue
+		}
+		state.Trim()
+		room -= state.Size()
+		if room < 0 && len(req.States)+len(req.Ended) > 0 || len(req.States) == journal.MaxPage {
+			return
+		}
+		if req.changes == nil {
+			req.changes = make(map[identity.UUID]int)
+		}
+		req.States, req.changes[id] = append(req.States, state), count
+	}
+}
+
+// settleStates forgets the states that the dispatcher has confirmed, and has all sent again if session is new. c.mu is held.
+func (c *consumer) settleStates(req *request, session queue.Session) {
+	for id, count := range req.changes {
+		if c.changed[id] == count {
+			delete(c.changed, id)
+		}
+	}
+	if session != c.session {
+		c.host.restate(session.Rollback != 0 && session.Rollback != c.session.Rollback)
+		c.session = session
+	}
+	c.isUnheard = false
+	if c.answered != nil {
+		close(c.answered)
+		c.answered = nil
+	}
 }
 
 // addWants moves the usable reservations of workers into req, as requests for runs (Wants). A reserver finds workers
@@ -138,6 +190,7 @@ func (c *consumer) addWants(req *request, busy map[*pool.Pool]int) {
 // more runs the node could get. A lease is how long a run may work without contact to the registrars. If only a part of
 // an ended run's record was sent, c.outbox keeps the record until all of it is stored. c.mu is held.
 func (c *consumer) settleRequest(req *request, a *queue.Answer) {
+	c.settleStates(req, a.Session)
 	for i := range a.Crossed {
 		c.host.adoptCancel(&a.Crossed[i])
 	}
@@ -147,10 +200,10 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 			c.host.adoptCancel(sent)
 		}
 		delete(c.held, e.record.Run.ID)
-		c.decrementBusy(e.reserver.pool)
-		if !e.record.Partial {
-			c.outbox.confirm(e.record.Run.ID)
+		if e.reserver != nil {
+			c.decrementBusy(e.reserver.pool)
 		}
+		c.outbox.confirm(e.record.Run.ID)
 		c.host.decide(e.record.Run.ID, slices.Contains(a.Retried, e.record.Run.ID))
 	}
 	for _, r := range req.Returned {
@@ -159,7 +212,7 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	}
 	// The dispatcher has not seen these assigned runs begin. The next request returns those that never arrived.
 	for _, r := range a.Unbegun {
-		c.unbegun[r.Run] = r.Version
+		c.expected[r.Run] = r.Version
 	}
 	// Ignore a retry while the node still holds an earlier attempt, which the dispatcher declared lost. The retry is
 	// returned when the dispatcher asks about it.
@@ -187,6 +240,7 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 // endRequest releases the workers of req that got no run, and wakes those who wait for the answer. If a request for
 // runs failed, the dispatcher may still have assigned some, so the next request must ask about them. c.mu is held.
 func (c *consumer) endRequest(req *request, hasFailed bool) {
+	c.owesPosition = c.owesPosition || hasFailed // The answer may have had a new session.
 	c.hasLostAnswer = c.hasLostAnswer || hasFailed && len(req.reservations) > 0
 	for _, reservations := range req.reservations {
 		for _, p := range reservations {

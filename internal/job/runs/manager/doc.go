@@ -2,14 +2,12 @@
 //
 // # Rules
 //
-// The name of each rule's test has its number. Package runs has the other rules.
+// The name of each rule's test has its number. Packages run and runs have the other rules.
 //
 //	R2  A cancel waits for a run that is on its way to the node. After the cancel
 //	    has returned, the run does not begin.
-//	R5  A kept cancel applies once, to the runs that the node has at that moment.
-//	R7  A run of a batch is accepted only when the registrars list it.
-//	R9  An end is stored before a client is told. If that fails, the client is
-//	    asked to store it. Workers never wait for that.
+//	R9   An end is stored before a client is told. If that takes too long, it is
+//	     synced to the disk instead. Workers never wait for that.
 //	R10 With a state directory, a run is noted there before its work begins.
 //	R11 Its end stays there until the store has the whole record. A snooze stays
 //	    with its request, so that a successor can queue the run again.
@@ -46,7 +44,7 @@
 // # Inside
 //
 // The [Manager] owns the runs. state.go has their states and transitions. start.go admits a run, work.go calls its
-// actor, cancel.go cancels it, end.go ends it, and report.go tells the registrars. Only [decideOutcome] says how an
+// actor, cancel.go cancels it, end.go ends it, and report.go tells the dispatcher. Only [decideOutcome] says how an
 // attempt has ended, from what facts.go collects. Each running run has one goroutine, for which [Manager.Wait] waits.
 // attempt.go has what retries need, and enforce.go gives deadlines to the pools.
 // attach.go serves readers, pace.go bounds what is on its way to a slow one, and printed.go keeps what functions print.
@@ -58,7 +56,7 @@
 //
 // Five parts change together with the state of a run, and so share the manager's lock:
 //
-//   - The consumer (consumer.go) takes runs from the queue. It reserves workers first (reserver.go), and then starts or
+//   - The consumer (consumer.go) sends all facts to the dispatcher, and takes runs from the queue. It reserves workers first (reserver.go), and then starts or
 //     returns the runs that it gets (assignment.go). Short runs may come before their workers (prefetch.go).
 //   - The outbox (outbox.go) keeps each run on disk until the store has its end.
 //   - The leaseTable (lease.go) renews leases.
@@ -66,6 +64,6 @@
 //   - The tailSaver (tails.go) saves the latest output of open runs.
 //
 // The other parts do not use that lock. log.go keeps output on disk, actors.go knows the settings of pools, declare.go
-// tells the queue of them, standin.go lets package cluster cancel queued runs, and access.go finds out whether clients
+// tells the queue of them, and access.go finds out whether clients
 // can reach the cluster.
 package manager

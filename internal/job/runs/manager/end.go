@@ -101,8 +101,7 @@ func (m *Manager) enterFinalState(r *run, o *outcome) {
 	switch r.state {
 	case dropped:
 		r.err = o.cause
-		// Remove the run from the node's file of begun runs, and stop renewing its lease.
-		m.outbox.withdraw(r.id)
+		m.consumer.withdraw(r)
 		m.forget(r)
 	case returned:
 		m.consumer.giveBack(r.id, r.assignment)
@@ -252,26 +251,17 @@ func (m *Manager) stopAtActor(r *run) {
 	}
 }
 
-var errOnlyStandIn = errors.New("the search has found only the stand-in of the run")
-
-// stopContexts stops the work of r by the id of its context. The id of the run would also reach its stand-in, if the
-// store still has it as queued. That would cancel the run itself, and forbid its retry.
+// stopContexts stops the work of r by the id of its context, because other work may have the id of the run.
 func (m *Manager) stopContexts(r *run) error {
 	ctx, stop := context.WithTimeout(m.left, goneTimeout)
 	defer stop()
 	targets, err := m.node.Internal(door.Key{}).Locate(ctx, r.id.String())
 	by := m.snapshot(r).By
-	targets = slices.DeleteFunc(targets, func(t journal.Target) bool { return t.Opener.Name != by || t.Opener.UUID != r.id })
-	if len(targets) == 0 {
-		return err
-	}
 	for _, t := range targets {
-		if !t.IsRequest() {
+		if t.Opener.Name == by && t.Opener.UUID == r.id && !t.IsRequest() {
 			_, err = m.node.StopID(ctx, t.Context.String(), context.Cause(r.ctx))
-			return err
+			break
 		}
 	}
-	// Such an answer does not tell whether all nodes were asked. The stand-in lapses once the run counts as begun.
-	m.begin(r)
-	return errOnlyStandIn
+	return err
 }

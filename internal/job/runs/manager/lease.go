@@ -74,9 +74,6 @@ type leaseTable struct {
 	byRun map[identity.UUID]*lease
 }
 
-// has reports whether the run has a lease. t.mu is held.
-func (t *leaseTable) has(id identity.UUID) bool { return t.byRun[id] != nil }
-
 // remove stops renewing the lease of a run. t.mu is held.
 func (t *leaseTable) remove(id identity.UUID) { delete(t.byRun, id) }
 

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -70,14 +70,8 @@ func (m *Manager) Losses() (l Losses) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.all {
-		if r.state != over {
-			continue
-		}
-		if m.hasEndedForGood(r) {
+		if r.state == over && m.hasEndedForGood(r) {
 			l.Ended = append(l.Ended, r.id)
-		}
-		if !m.node.Internal(door.Key{}).Journal().IsReported(r.id) {
-			l.Unstored = append(l.Unstored, r.id)
 		}
 	}
 	l.Dropped = slices.Clone(m.lostResults)
@@ -90,16 +84,11 @@ func (m *Manager) Losses() (l Losses) {
 		// A drained attempt has no result. If its end is missing, the run still starts again, as after a crash.
 		e := &m.consumer.ended[i]
 		isRepeated := e.record.Run.Drained && e.record.Run.MayRetry() && !e.record.NoRetry
-		if !e.isReported && !isRepeated {
+		if !isRepeated {
 			l.Unstored = append(l.Unstored, e.record.Run.ID)
 		}
 	}
-	for id, end := range m.outbox.ends { // m may have forgotten these runs.
-		isWaiting := end.mayBeDropped || !m.node.Internal(door.Key{}).Journal().IsReported(id)
-		if isWaiting && !m.consumer.holds(id) {
-			l.Unstored = append(l.Unstored, id)
-		}
-	}
+	l.Unstored = slices.AppendSeq(l.Unstored, maps.Keys(m.outbox.large))
 	return l
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs/runlog"
 	"github.com/tandem-actors/tandem/internal/job/runs/succession"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/link/lag"
 	"github.com/tandem-actors/tandem/internal/process"
 	"github.com/tandem-actors/tandem/internal/process/memlimit"
 )
@@ -40,7 +41,7 @@ type Manager struct {
 	log           *slog.Logger
 	stopped       context.Context // Done after CancelAll.
 	stop          context.CancelFunc
-	working       sync.WaitGroup      // For the goroutine of each run, reserver and stand-in.
+	working       sync.WaitGroup      // For the goroutine of each run and reserver.
 	copies        *semaphore.Weighted // Bytes of large messages on their way to readers.
 	stopExchanges func()              // Ends the exchanges with the queue, and its notices.
 	newResults    chan struct{}       // Signals that a run has an unsaved result.
@@ -49,6 +50,7 @@ type Manager struct {
 	warnedOfEntity atomic.Pointer[time.Time] // When the log has last said that an entity is not available.
 
 	successor *succession.Successor // Nil if the node has no state directory.
+	transfers lag.Meter             // Of the records that it sends.
 	now       func() process.Instant
 	left      context.Context // Done after Leave.
 	taking    context.Context // Done when the node takes no more runs from the queue.
@@ -56,7 +58,6 @@ type Manager struct {
 
 	// The parts, which the package comment describes.
 	logs     logFiles
-	standIns *standIns
 	declarer *declarer
 	access   *accessProbes
 	actors   actorCatalog
@@ -75,8 +76,7 @@ type Manager struct {
 	argBytes  int                    // Bytes of the arguments of runs whose work has not ended.
 	heldBytes int                    // Of the contents of unstored.
 	outputs   outputCache
-	applied   map[identity.UUID]time.Time // When each kept cancel has last arrived.
-	readers   int                         // The number of readers of all runs.
+	readers   int // The number of readers of all runs.
 
 	unstored    []*run          // The runs whose large contents the history lacks, oldest first.
 	lostResults []identity.UUID // The runs whose results the stop has lost.
@@ -119,8 +119,6 @@ func New(n *cluster.Node, limits Limits, log *slog.Logger, options ...Option) (*
 	m.taking, m.endTaking = context.WithCancel(m.stopped)
 	m.actors.node = n
 	m.dispatcher = queue.ClientOf(n.Internal(door.Key{}).Journal())
-	// applied records when each cancel that the registrars kept for this node last arrived.
-	m.applied = make(map[identity.UUID]time.Time)
 	// attempts finds each attempt of a run with retries by the id of its log.
 	m.attempts = make(map[identity.UUID]*run)
 	// These are fields so that tests can replace them.
@@ -146,23 +144,18 @@ func (m *Manager) createParts() {
 		mu: &m.mu, byRun: make(map[identity.UUID]*lease),
 	}
 	// The outbox keeps the ends of runs until the registrars have stored them. They may take a quarter of the memory
-	// limit, but at least minNotes bytes. isHeld reports whether the dispatcher has yet to confirm the end of a run
-	// from the queue. argBytes returns the size of the arguments of all unfinished runs.
+	// limit, but at least minNotes bytes.
 	m.outbox = &outbox{
-		node: n, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
-		mu: &m.mu, ends: make(map[identity.UUID]*pendingEnd),
-		isHeld:   func(id identity.UUID) bool { return m.consumer.holds(id) },
-		argBytes: func() int { return m.argBytes },
+		node: n.ID().Node, dispatcher: m.dispatcher, leases: m.leases, maxSize: max(minNotes, limits.Memory/4), changed: make(chan struct{}, 1),
+		mu: &m.mu, large: make(map[identity.UUID]*journal.RunRecord),
 	}
 	// Only a node with a state directory has m.successor. It notes the runs on disk, so that the next start can report
 	// them after a crash.
 	if m.successor != nil {
 		m.outbox.notes = m.successor.CreateNotes(n.ID().Node)
 	}
-	// Go programs send cancels only to nodes, so standIns accepts those for queued runs, and forwards them to the
-	// queue. declarer tells the queue which pools this node has. access finds out whether clients can reach the
-	// cluster, so that runs are not canceled for lack of a reader while no reader can connect.
-	m.standIns = &standIns{node: n, bus: m.dispatcher.Bus, working: &m.working, deadlines: make(map[queue.Selection]time.Time)}
+	// declarer tells the queue which pools this node has. access finds out whether clients can reach the cluster, so that
+	// runs are not canceled for lack of a reader while no reader can connect.
 	m.tails = &tailSaver{m: m, wake: make(chan struct{}, 1), byRun: make(map[*run]*savedTail)}
 	m.newResults = make(chan struct{}, 1)
 	m.declarer = newDeclarer(n, m.dispatcher)
@@ -173,7 +166,7 @@ func (m *Manager) createParts() {
 		host: m, node: n, dispatcher: m.dispatcher, actors: &m.actors, leases: m.leases, outbox: m.outbox, now: m.now,
 		maxArgs: min(limits.Memory, cmp.Or(limits.OwnerArgs, limits.Memory)), working: &m.working, wake: make(chan struct{}, 1),
 		mu: &m.mu, reservers: make(map[offerKey]*reserver), declined: make(map[offerKey]queue.Want),
-		unbegun: make(map[identity.UUID]int), held: make(map[identity.UUID]bool), busy: make(map[*pool.Pool]int),
+		changed: make(map[identity.UUID]int), expected: make(map[identity.UUID]int), held: make(map[identity.UUID]bool), busy: make(map[*pool.Pool]int),
 		position: newPositionKeeper(m.outbox.notes), prefetch: &prefetcher{m: m},
 	}
 }
@@ -187,7 +180,7 @@ func (m *Manager) serve() error {
 	m.left, m.stopExchanges = exchanging, stop
 	err := n.Internal(door.Key{}).Offer(runs.Service, runs.StartRun.Serve(m.start), runs.AttachRun.Serve(m.attach), runs.SendToRun.Serve(m.send), runs.CancelRun.Serve(m.cancel),
 		runs.QueueRun.Serve(m.submit), runs.HasLog.Serve(m.logs.has), runs.CancelBatch.Serve(m.cancelBatch),
-		runs.StartOnce.Serve(m.startOnce), runs.HasRun.Serve(m.hasRun), runs.PeekLog.Serve(m.peek), job.WatchOutput.Serve(m.watchOutput))
+		runs.HasRun.Serve(m.hasRun), runs.PeekLog.Serve(m.peek), job.WatchOutput.Serve(m.watchOutput))
 	if err != nil {
 		return err
 	}
@@ -198,12 +191,14 @@ func (m *Manager) serve() error {
 	}
 	// From here on, stopping must also end the subscription.
 	m.stopExchanges = sync.OnceFunc(func() { stop(); unsubscribe() })
+	// A stopping node keeps waiting while a large transfer makes progress.
+	sending := lag.Watch(exchanging, m.transfers.Moved)
 	// These goroutines fetch runs from the queue, tell it which pools this node has, renew the registrars' time-limited
 	// permission to run jobs, and see to it that the ends of runs get stored.
-	m.working.Go(func() { m.consumer.exchangeAll(exchanging) })
+	m.working.Go(func() { m.consumer.exchangeAll(sending) })
 	m.working.Go(func() { m.declarer.run(m.stopped) })
 	m.working.Go(func() { m.leases.renewAll(exchanging) })
-	m.working.Go(func() { m.outbox.watchEnds(exchanging) })
+	m.working.Go(func() { m.outbox.sendLarge(sending) })
 	m.working.Go(func() { m.storeLater(m.stopped) })
 	m.working.Go(func() { m.tails.saveAll(exchanging) })
 	m.working.Go(func() { m.consumer.position.saveAll(exchanging, m.log) })
@@ -254,6 +249,17 @@ func (m *Manager) findArriving(ctx context.Context, id identity.UUID) (*run, err
 	m.consumer.awaitReturn(ctx, id)
 	m.consumer.awaitRequest(ctx)
 	return m.find(id)
+}
+
+// findStarting is like findArriving, but also returns a run that its actor may still refuse.
+func (m *Manager) findStarting(ctx context.Context, id identity.UUID) (*run, error) {
+	m.mu.Lock()
+	r := m.all[id]
+	m.mu.Unlock()
+	if r != nil {
+		return r, nil
+	}
+	return m.findArriving(ctx, id)
 }
 
 // snapshot returns what clients are told of r now. m.mu must not be held.

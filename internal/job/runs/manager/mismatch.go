@@ -73,7 +73,7 @@ func (m *Manager) prepareMismatch(r *run, err error) {
 	}
 	r.Run.State, r.Run.Begun = journal.RunQueued, time.Time{}
 	r.Run.Progress = nil
-	// Registrars take a running run that its node lacks for lost.
+	// Lists show a running run that its node lacks as unknown.
 	m.consumer.mismatched = append(m.consumer.mismatched, r.listed())
 	// Hooks may have printed text. If the run comes here again, its log has the same name.
 	r.textLog.Remove()

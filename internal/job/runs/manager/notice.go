@@ -11,30 +11,20 @@ import (
 // TakesQueued reports whether the node still takes runs from the queue. The journal tells the registrars.
 func (m *Manager) TakesQueued() bool { return m.consumer.isOpen() }
 
-// receiveNotice handles a message from the dispatcher: offers of runs, questions about assigned runs, cancels, or the
-// request for a stand-in. A stopped manager ignores it. A stand-in is a request that does no work, but has the id and
-// owner of a queued run, so that cancels which search only nodes find the run. The node confirms on the subject reply
-// that it opened the stand-in.
-func (m *Manager) receiveNotice(_, reply string, data []byte) {
+// receiveNotice handles a message from the dispatcher: offers of runs, questions about assigned runs, or cancels. A
+// stopped manager takes no offers.
+func (m *Manager) receiveNotice(_, _ string, data []byte) {
 	var n queue.Notice
 	if queue.Unmarshal(data, &n) != nil {
 		return
 	}
-	traced, end := m.traceCancels(n.Cancels)
-	defer end()
+	m.applyCancels(n.Cancels)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped.Err() != nil {
-		return
+		n.Offers = nil
 	}
-	// The consumer, which takes runs from the queue, handles the offers and the questions.
 	m.consumer.notify(m.stopped, &n)
-	for i := range n.Cancels {
-		m.applyCancel(&n.Cancels[i], traced[i])
-	}
-	if n.StandIn != nil {
-		m.standIns.open(m.stopped, *n.StandIn, reply)
-	}
 }
 
 // TakeLent asks the queue for the run of l, for which a pool of this node holds a worker. It does not wait.

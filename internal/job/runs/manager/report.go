@@ -1,12 +1,10 @@
 package manager
 
 import (
-	"context"
 	"slices"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -23,6 +21,7 @@ const (
 func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
 	r.id = s.ID
 	r.record = runs.RecordOf(s.ID, s.Actor, by, &s.Spec, r.private)
+	r.key, r.request = s.Spec.Key, s.Spec.Request
 	if r.assignment == nil && runs.HasLargeArguments(r.record) {
 		r.largeArgs = &s.Spec
 	}
@@ -33,33 +32,28 @@ func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
 	r.Run.Summary = ""
 }
 
-// currentRecord returns the history record of r with its current state, but without result and output. The manager's
+// currentRecord returns the history record of r with its current state, but without arguments, result and output. The manager's
 // lock is held.
 func (r *run) currentRecord() journal.RunRecord {
 	record := *r.record
-	record.Run = r.Run
+	record.Run, record.Args = r.Run, nil
 	// r.Run lacks the summary of the arguments, and its progress may have private text.
 	record.Run.Summary = r.record.Run.Summary
 	record.Run.Progress = r.publicProgress()
 	return record
 }
 
-// report sends the current state of r to the registrars. The final record also has the result and the last output,
-// unless the pool keeps these private. The node keeps that record on disk (m.outbox) until the registrars have stored
-// it. For a run from the queue, it goes through the dispatcher. report also notes whether the record has the whole
-// result and output (fitsRecord). If not, a draining node waits for a client to read them.
+// report sends the current state of r to the dispatcher. The final record also has the result and the last output,
+// unless the pool keeps these private. report also notes whether the record has the whole result and output (fitsRecord).
+// If not, a draining node waits for a client to read them.
 //
 // r.Result must still be set at the end. m.mu is held.
 func (m *Manager) report(r *run) {
-	record := r.currentRecord()
 	if r.state != over {
-		// The call that starts the run needs a copy, to get the run listed before it answers its client.
-		if r.firstRecord != nil {
-			*r.firstRecord = record
-		}
-		m.node.Internal(door.Key{}).Journal().Report(record)
+		m.consumer.noteChange(r.id)
 		return
 	}
+	record := r.currentRecord()
 	d := runs.DetailsOf(&r.End)
 	d.Wave, d.Span = r.wave, r.cancelSpan
 	d.Log = r.recordedLog()
@@ -90,18 +84,33 @@ func (m *Manager) report(r *run) {
 	}
 	// No further record follows, so free the arguments.
 	r.record = nil
-	if r.assignment != nil {
-		m.consumer.addEnd(r.assignment, record)
-		return
-	}
-	m.node.Internal(door.Key{}).Journal().Report(record)
-	// The journal may drop the record under load. The outbox then resends it to the dispatcher.
-	record.Trim()
-	m.outbox.addEnd(record, nil)
+	m.consumer.addEnd(r.assignment, record)
 }
 
-// reportBegin tells the registrars that r has begun. For a run from the queue it waits a moment first: they know its
-// node already, and are spared a write if the run ends at once. m.mu is held.
+// stateOf returns what the dispatcher may lack about the attempt id on this node, if that has begun. An end is among that only
+// after the dispatcher has confirmed it, and then lacks the result and the output. m.mu is held.
+func (m *Manager) stateOf(id identity.UUID) (_ journal.RunRecord, ok bool) {
+	switch r := m.all[id]; {
+	case r == nil:
+	case r.state == running:
+		return r.currentRecord(), true
+	case r.Run.IsOver() && !m.consumer.holds(id):
+		return journal.RunRecord{Run: r.listed(), Key: r.key, Request: r.request, Partial: true, NoArgs: true, NoRetry: true}, true
+	}
+	return journal.RunRecord{}, false
+}
+
+// restate has the states of all running runs sent again, and with withEnds the ends that m remembers (W9). m.mu is held.
+func (m *Manager) restate(withEnds bool) {
+	for id, r := range m.all {
+		if r.state == running || withEnds && r.state == over {
+			m.consumer.noteChange(id)
+		}
+	}
+}
+
+// reportBegin tells the dispatcher that r has begun. For a run from the queue it waits a moment first, which spares the
+// store a write if the run ends at once. m.mu is held.
 func (m *Manager) reportBegin(r *run) {
 	if r.assignment == nil {
 		m.report(r)
@@ -116,32 +125,29 @@ func (m *Manager) reportBegin(r *run) {
 	})
 }
 
-// stateForClient returns the state of r. If r is over, it first stores that end, so that no client sees an end that a
-// crash of this node could undo (R9). If that fails, Unconfirmed asks the client to store it. m.mu is not held.
+// stateForClient returns the state of r. If r is over, it first waits for the store to have that end, so that no client
+// sees an end that a crash of this node could undo (R9). m.mu is not held.
 func (m *Manager) stateForClient(r *run) journal.Run {
 	run := m.snapshot(r)
-	run.Unconfirmed = run.IsOver() && len(m.storeEnds(r)) > 0
+	if run.IsOver() {
+		m.awaitStored(r)
+	}
 	return run
 }
 
-// storeEnds sends the final states of the finished runs among all to the registrars' store, unless they are known to be
-// there, and waits briefly. If that fails, it syncs them to the local disk, and returns them, so that the client can
-// pass them on.
-func (m *Manager) storeEnds(all ...*run) (ends []journal.Run) {
-	m.mu.Lock()
-	for _, r := range all {
-		// A run from the queue reports its end to the dispatcher, and m.consumer holds it until that is confirmed.
-		// Other runs report through the journal.
-		if r.Run.IsOver() && (m.consumer.holds(r.id) || !m.node.Internal(door.Key{}).Journal().IsReported(r.id)) {
-			ends = append(ends, r.listed())
-		}
+// awaitStored waits briefly until the dispatcher has confirmed the present states of these runs. If it has not, the ends
+// are synced to the local disk. m.mu is not held.
+func (m *Manager) awaitStored(all ...*run) {
+	isStored := func() bool {
+		all = slices.DeleteFunc(all, func(r *run) bool {
+			isEnding := r.state.isFinal() && m.consumer.holds(r.id)
+			return !isEnding && m.consumer.changed[r.id] == 0
+		})
+		return len(all) == 0
 	}
-	m.mu.Unlock()
-	if m.node.Internal(door.Key{}).Journal().StoreEnds(ends...) {
-		return nil
+	if !m.consumer.awaitConfirmed(isStored) {
+		m.outbox.awaitSync()
 	}
-	m.outbox.awaitSync()
-	return ends
 }
 
 // publicReason returns the reason of r for the history. For a private run, the text of a failure is replaced, because
@@ -158,17 +164,11 @@ func (r *run) publicReason() string {
 	return r.Run.Reason
 }
 
-// listed returns the state of r for registrars, which store it if they have no record yet. The reason and the progress
-// omit the texts of a private run.
+// listed returns the state of r for registrars. The reason and the progress omit the texts of a private run.
 func (r *run) listed() journal.Run {
 	listed := r.Run
 	listed.Reason = r.publicReason()
 	listed.Progress = r.publicProgress()
-	// Of two states of a run, registrars keep the one with more Moves. Zero keeps this one from replacing the queue's
-	// entry, which has the request that is needed to start the run.
-	if r.Run.State == journal.RunQueued {
-		listed.Moves = 0
-	}
 	return listed
 }
 
@@ -191,22 +191,4 @@ func (o *output) lastFrames(n numbering) (frames []journal.RunFrame) {
 		}
 	}
 	return slices.Clip(frames[max(0, len(frames)-journal.MaxRecordFrames):])
-}
-
-// announce waits briefly until registrars list the new run r, so that its client finds it.
-//
-// The registrars' list of a batch's runs decides whether the batch has ended, and which nodes get its cancel, so it
-// must not miss a run. For a run of a batch, announce therefore waits until the history has it. isListed is false
-// if no registrar has confirmed that.
-func (m *Manager) announce(ctx context.Context, r *run) (isListed bool) {
-	m.mu.Lock()
-	// r.firstRecord is a copy of the record that was reported when the run began. It is needed only once.
-	record := *r.firstRecord
-	r.firstRecord = nil
-	m.mu.Unlock()
-	if record.Run.Batch != (identity.UUID{}) {
-		return m.node.Internal(door.Key{}).Journal().Confirm(ctx, record) == nil
-	}
-	m.node.Internal(door.Key{}).Journal().Announce(ctx, record)
-	return true
 }

@@ -143,11 +143,9 @@ func (r *reserver) demand() int { return r.offer.Runs + len(r.prefetched.runs) }
 func (r *reserver) isActive() bool { return r.consumer.isOpen() && r.consumer.reservers[r.key] == r }
 
 // run reserves one worker after another while the dispatcher offers runs, and passes each to r.consumer, which asks the
-// dispatcher for a run for it. It pauses after a failure, unless the offer merely expired. It first fetches pending
-// cancels, so that these cannot hit runs that were queued later.
+// dispatcher for a run for it. It pauses after a failure, unless the offer merely expired.
 func (r *reserver) run() {
 	defer r.stop()
-	r.consumer.fetchCancels(r.ctx)
 	if r.mayHaveOtherManager() {
 		r.stop()
 	}
@@ -365,26 +363,4 @@ func (r *reserver) whileOffered() (context.Context, context.CancelFunc) {
 		}
 	})
 	return ctx, func() { cancel(nil); timer.Stop() }
-}
-
-// fetchCancels fetches the cancels that the registrars kept while this node was unreachable. It is called before the
-// node takes queued runs, because an old cancel of a batch would otherwise end runs that were added since. It does
-// nothing just after a fetch, which proved that the node is reachable.
-func (c *consumer) fetchCancels(ctx context.Context) {
-	c.mu.Lock()
-	isRecent := time.Since(c.cancelsFetched) < fetchCancelsTimeout
-	c.mu.Unlock()
-	if isRecent {
-		return
-	}
-	ctx, stop := context.WithTimeout(ctx, fetchCancelsTimeout)
-	defer stop()
-	// Without records, Confirm only makes the registrars deliver the cancels. A failure is tolerable, because they also
-	// do that unasked.
-	if c.node.Internal(door.Key{}).Journal().Confirm(ctx) != nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.cancelsFetched = time.Now()
 }

@@ -90,8 +90,7 @@ func (m *Manager) holdResult(r *run) {
 	}
 }
 
-// upload stores the content of r. It gives that up if nothing shows that the cluster has a store, because contents would
-// otherwise pile up.
+// upload stores the content of r.
 func (m *Manager) upload(ctx context.Context, r *run, content *queue.Content) error {
 	finding, stop := lag.WithTimeout(ctx, findTimeout)
 	defer stop()
@@ -99,8 +98,7 @@ func (m *Manager) upload(ctx context.Context, r *run, content *queue.Content) er
 	if err == nil {
 		err = m.dispatcher.StoreContent(ctx, m.node.ID().Node, content)
 	}
-	hasStore := r.assignment != nil || m.dispatcher.HasAnswered()
-	if err != nil && hasStore {
+	if err != nil {
 		return err
 	}
 	m.mu.Lock()

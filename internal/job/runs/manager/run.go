@@ -67,9 +67,11 @@ type run struct {
 	timeLimit  time.Duration // The timeout of the attempt.
 	deployWait time.Duration
 
-	private     bool               // Arguments, result and output stay out of the history.
-	record      *journal.RunRecord // What all of its records have in common; nil after the last one.
-	firstRecord *journal.RunRecord // Gets its first record, if announce will need that.
+	private      bool               // Arguments, result and output stay out of the history.
+	record       *journal.RunRecord // What all of its records have in common; nil after the last one.
+	key, request journal.Hash       // Those of record, which they outlast.
+	version      int                // With which the store has assigned it, unless it is from the queue.
+	mayBeStored  bool               // The dispatcher may have it as assigned to this node, although it is not from the queue.
 
 	writing     sync.Mutex // Keeps the frames in order, and guards what follows. It is locked before the manager's lock.
 	log         *runlog.Writer

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/link/lag"
 )
@@ -82,9 +81,7 @@ func (m *Manager) holdsUpDrain(r *run) bool {
 	if r.large != nil { // The servers are away.
 		return true
 	}
-	// The history record is too small for the output, or the journal has yet to deliver it, or the dispatcher has yet
-	// to confirm the end.
-	return !r.fitsRecord || !m.node.Internal(door.Key{}).Journal().IsReported(r.id) || m.consumer.holds(r.id)
+	return !r.fitsRecord || m.consumer.awaitsStore(r.id)
 }
 
 // await returns when isDone, which is called with m.mu held, returns true, or when ctx is done.
@@ -188,22 +185,19 @@ func (m *Manager) Leave(ctx context.Context) {
 	m.mu.Lock()
 	for _, r := range m.all {
 		// transition reports false for a run that is over, and for one that bypassed the queue and has not begun. The
-		// latter needs no end, because only its client knows of it.
+		// latter is returned when its call has ended.
 		if r.transition(nodeStopped) {
 			m.conclude(r, new(m.outcomeOf(r, r.unseenEnd())))
 		}
 	}
-	// Send the ends through the journal, too, in case there is no dispatcher.
-	m.consumer.reportEnded()
 	m.mu.Unlock()
 	m.leaveResults()
 	// This timeout stands still while a large transfer makes progress, for at most MaxSlack.
-	flushing, stop := m.node.Internal(door.Key{}).Journal().Transfers().WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
+	flushing, stop := m.transfers.WithTimeout(context.Background(), flushTimeout, lag.MaxSlack)
 	defer stop()
 	m.await(flushing, m.consumer.isDone)
 	// Stop talking to the dispatcher, which has confirmed all ends or is out of time.
 	m.stopExchanges()
-	_ = m.node.Internal(door.Key{}).Journal().AwaitReports(flushing) // The node must stop even without registrars.
 }
 
 // graces returns how long the Go handlers may take to end, except for those that are overdue already.

@@ -11,7 +11,9 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
@@ -20,8 +22,8 @@ import (
 // start starts a run, and returns when its actor has taken the work or has refused it. If the caller leaves first, it
 // cancels the run.
 //
-// It also waits briefly until the registrars list the run. Their list decides when a batch is over and where its cancel
-// goes, so a run of a batch that they have not confirmed is returned in the state unknown.
+// It also waits briefly until the store has the begin or the refusal. So a list shows the run as its client has seen it, and
+// the id of a refused run is free for another node.
 func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, error) {
 	s.Spec.Format = work.ReceivedFormat(ctx)
 	if err := grant.CheckCaller(ctx, m.node); err != nil {
@@ -39,11 +41,10 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 		err = r.err
 	case <-ctx.Done():
 	}
-	isListed := true
-	if err == nil && ctx.Err() == nil {
-		isListed = m.announce(ctx, r)
+	if ctx.Err() == nil {
+		m.awaitStored(r)
 	}
-	// The caller left, perhaps during announce, and will never learn of the run. Cancel it, and wait briefly for its
+	// The caller left, perhaps during that wait, and will never learn of the run. Cancel it, and wait briefly for its
 	// end.
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -53,22 +54,7 @@ func (m *Manager) start(ctx context.Context, s runs.StartRequest) (journal.Run, 
 		case <-time.After(abandonWait):
 		}
 	}
-	run := m.stateForClient(r)
-	if !isListed {
-		run.State = journal.RunUnknown
-	}
-	return run, err
-}
-
-// startOnce reserves the idempotency key of a run, and starts the run unless another one already has that key. The node
-// reserves it in the caller's name, so that no crash of the client leaves a key without a run.
-func (m *Manager) startOnce(ctx context.Context, s runs.StartRequest) (runs.Started, error) {
-	return runs.Starter{Node: m.node}.WithKey(m.node.Internal(door.Key{}).As(ctx, caller(ctx).Name, s.ID), m.node.ID().Node, &s.Spec, func() (journal.Run, bool, error) {
-		run, err := m.start(ctx, s)
-		has, _ := m.hasRun(ctx, run.ID) // It never fails.
-		// The second result says whether the run may exist, as it can even after an error. If not, the key is released.
-		return run, has || err == nil, err
-	})
+	return m.stateForClient(r), err
 }
 
 // abandonWait is how long a start that has been given up waits for the end of its work.
@@ -111,16 +97,16 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	switch earlier := m.all[s.ID]; {
 	case leaving || m.stopped.Err() != nil:
 		return nil, cluster.ErrDraining
+	case t == nil && (earlier != nil || m.consumer.holds(s.ID)):
+		return nil, &queue.RefusedError{Refusal: queue.Repeated, Why: fmt.Sprintf("run %v exists already", s.ID)}
 	case earlier == nil:
 		if err := m.checkRoom(size); err != nil {
 			return nil, err
 		}
-	case t != nil && earlier.state == over: // The store was restored from a backup, and the run is queued again.
+	case earlier.state == over: // The store was restored from a backup, and the run is queued again.
 		m.forget(earlier)
-	case t != nil: // The registrars have given up an earlier attempt, whose handler has yet to return.
+	default: // The registrars have given up an earlier attempt, whose handler has yet to return.
 		return nil, fmt.Errorf("%w: an earlier attempt of run %v has not ended", cluster.ErrBusy, s.ID)
-	default:
-		return nil, fmt.Errorf("%w: run %v exists already", cluster.ErrMisuse, s.ID)
 	}
 	// Besides the limits of the whole node, each owner has a quota of runs and of bytes of arguments.
 	if err := m.checkOwner(by, size); err != nil {
@@ -133,7 +119,7 @@ func (m *Manager) admit(ctx context.Context, by string, s *runs.StartRequest, t 
 	}
 	r.openInput()
 	if t == nil {
-		r.firstRecord = new(journal.RunRecord)
+		m.consumer.held[s.ID] = true
 	}
 	// Fill in the run's record, its state from the queue, and the defaults of its endpoint.
 	m.describe(r, s, by)
@@ -182,7 +168,12 @@ func (m *Manager) do(r *run, s *runs.StartRequest, awaitsWork bool) {
 	} else if r.inGo != nil {
 		perform = m.workInSlot
 	}
-	a := perform(r, m.node.Portal(s.Actor), &s.Spec)
+	var a answer
+	if err := m.storeRun(r, &s.Spec); err != nil {
+		a = refused(err)
+	} else {
+		a = perform(r, m.node.Portal(s.Actor), &s.Spec)
+	}
 	r.isCallOver.Store(true)
 	if awaitsWork {
 		a.err = m.awaitGone(r, &a)
@@ -197,6 +188,36 @@ func (m *Manager) do(r *run, s *runs.StartRequest, awaitsWork bool) {
 	m.takeLateResult(r, &a)
 	m.storeLarge(r, &a)
 	m.finish(r, a)
+}
+
+// storeRun has the dispatcher store r as assigned to this node, unless it is from the queue (W1).
+func (m *Manager) storeRun(r *run, spec *job.Spec) error {
+	if r.assignment != nil {
+		return nil
+	}
+	m.mu.Lock()
+	add := &queue.Add{Way: queue.AtNode, Record: r.currentRecord()}
+	m.mu.Unlock()
+	add.Record.Args = r.record.Args
+	add.Record.Run.Since = time.Now().UTC()
+	add.Record.Trim()
+	a, err := m.dispatcher.Ask(r.ctx, add)
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r.mayBeStored, r.version = a.Run != nil || errors.Is(err, queue.ErrUnanswered), queue.AnyVersion
+	switch {
+	case a.Run != nil:
+		r.version, r.Run.Moves = a.Run.Moves, a.Run.Moves+queue.ReportVersionStep
+		r.Run.Parent, r.Run.Ancestors = a.Run.Parent, a.Run.Ancestors
+		spec.Parent, spec.Ancestors = a.Run.Parent, a.Run.Ancestors
+		return nil
+	case r.ctx.Err() != nil:
+		return context.Cause(r.ctx)
+	case a.Refusal != 0 && !r.mayBeStored:
+		return err
+	}
+	return &queue.RefusedError{Refusal: queue.Unserved, Why: cmp.Or(err, queue.ErrUnanswered).Error()}
 }
 
 // isLeaving reports whether the node drains or closes. m.mu is not held.
@@ -229,7 +250,6 @@ func (m *Manager) markRunning(r *run) (at time.Time, ok bool) {
 	if r.Run.Since.IsZero() {
 		r.Run.Since = r.Run.Begun
 	}
-	// Log the event, and send the run's new state to the registrars.
 	m.node.Internal(door.Key{}).Journal().Add(new(r.Run.Event()))
 	m.reportBegin(r)
 	// Start the countdown that cancels the run if no reader attaches.

@@ -6,7 +6,7 @@ type state uint8
 // The states of a run. It begins as starting or as assigned.
 const (
 	unchanged state = iota // In the table: the event does nothing.
-	starting               // Its client waits for the actor to take it. Nobody else sees the run.
+	starting               // Its client waits for the actor to take it. Only a cancel finds it on this node.
 	assigned               // It is from the queue, and on its way to a worker. It is listed as queued.
 	running                // The actor has taken the work.
 	over                   // Its work has an outcome. If a retry may follow, see attempt.go.

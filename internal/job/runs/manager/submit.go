@@ -55,13 +55,17 @@ func (m *Manager) submit(ctx context.Context, s runs.StartRequest) (run journal.
 	switch {
 	// The outcome is uncertain, or another request holds the idempotency key. A lost link makes the client ask the
 	// queue again, and so learn the details.
-	case errors.As(err, new(*runs.UnconfirmedError)), errors.Is(err, runs.ErrKeyReused), added.Holder != nil:
+	case errors.As(err, new(*runs.UnconfirmedError)), isAboutKey(err):
 		return run, &cluster.LinkLost{Peer: identity.NodeID{Name: "the registrars"}, Why: queue.ErrUnanswered.Error()}
 	// No registrar serves the queue, so nothing was added. ErrBusy tells the client that it may safely try again.
 	case errors.Is(err, queue.ErrNoDispatcher):
 		return run, fmt.Errorf("%w: %v", cluster.ErrBusy, err) //nolint:errorlint // A client must take it for a refusal.
 	}
-	return added.Run, err
+	return added, err
+}
+
+func isAboutKey(err error) bool {
+	return errors.Is(err, runs.ErrKeyReused) || errors.Is(err, runs.ErrKeyBusy) || errors.Is(err, runs.ErrKeyInDoubt)
 }
 
 // describeTimeout is how long a start waits for the description of its actor, which only makes later starts cheaper.

@@ -151,7 +151,7 @@ func (s *tailSaver) findDue(now time.Time) (due []*savedTail) {
 func (s *tailSaver) isDue(t *savedTail, now time.Time) bool {
 	switch r := t.run; {
 	case r.state.isFinal(): // The tail is needed until the final record is stored.
-		return !s.m.consumer.holds(r.id) && s.m.node.Internal(door.Key{}).Journal().IsReported(r.id)
+		return !s.m.consumer.awaitsStore(r.id)
 	case r.output.newest(withText) == t.saved:
 		return now.Sub(t.due) >= tailRefresh
 	}

@@ -68,11 +68,8 @@ func (d *Dir) Create(author Author) *File {
 	return f
 }
 
-// Begin notes that the work of a run is about to begin. It does not wait: the work may begin after [File.AwaitWrite].
-// record is nil if the store has the run already. Otherwise the note is synced, too.
-func (f *File) Begin(run identity.UUID, record *journal.RunRecord) {
-	f.add(note{Kind: begun, Run: run, Record: record})
-}
+// Begin notes that the work of a run is about to begin. It does not wait; see [File.AwaitWrite].
+func (f *File) Begin(run identity.UUID) { f.add(note{Kind: begun, Run: run}) }
 
 // End notes the final record of a run. requeue is nil unless the run has snoozed. The note is written and synced in the
 // background.
@@ -82,10 +79,6 @@ func (f *File) End(record *journal.RunRecord, requeue *queue.Requeue) {
 
 // Forget drops a run whose end the store has, or whose work has not begun after all. It does not wait.
 func (f *File) Forget(run identity.UUID) { f.add(note{Kind: forgotten, Run: run}) }
-
-// Withdraw drops a run that was noted with a record, and then refused. The note is synced in the background, so that a
-// power cut does not turn a refused run into a lost one.
-func (f *File) Withdraw(run identity.UUID) { f.add(note{Kind: forgotten, Run: run, needsSync: true}) }
 
 // LeaveResults replaces the large results and arguments that the history lacks. It waits until they would outlast a power
 // cut, or ctx is done, and reports whether they would. The disk may keep earlier ones if there are none now.
@@ -116,7 +109,7 @@ func (f *File) lacksResults() bool {
 // add queues n, a note of a run's state for crash recovery, for writing without waiting. It replaces the run's earlier
 // note; the kind forgotten only removes that. A nil File notes nothing.
 //
-// A note must outlast a power cut if it carries the run's record, which the registrars may lack, or sets needsSync. It
+// A note must outlast a power cut if it carries the run's record, which the registrars may lack. It
 // is then also scheduled for a sync. Any other note means that the registrars have stored the run or that it never
 // began, so its pending sync is dropped.
 func (f *File) add(n note) {
@@ -137,7 +130,7 @@ func (f *File) add(n note) {
 	f.pending = append(f.pending, frame...)
 	// Notes are numbered from 1. A sync must reach the highest number that needs one; the map has that number by run.
 	f.lastAdded++
-	if n.Record != nil || n.needsSync {
+	if n.Record != nil {
 		f.lastToSync = f.lastAdded
 		f.syncDue[n.Run] = f.lastAdded
 	} else {

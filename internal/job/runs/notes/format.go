@@ -45,8 +45,6 @@ type note struct {
 	Record *journal.RunRecord `cbor:"3,keyasint,omitempty"`
 	// Requeue belongs to a Record with a snooze. The store may no longer have the request of that run.
 	Requeue *queue.Requeue `cbor:"4,keyasint,omitempty"`
-
-	needsSync bool // Even without a record.
 }
 
 type kind uint8

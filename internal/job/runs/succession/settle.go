@@ -157,7 +157,7 @@ func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identi
 		return nil
 	}
 	if err == nil {
-		// The store may never have heard of the runs that p started without the queue, so these get explicit ends.
+		// Notes with the record of an open run are from a node that has begun it before it was stored.
 		_, err = q.StoreEnds(ctx, p.Node, p.unqueued(), nil)
 	}
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *Successor) reportGone(ctx context.Context, q *queue.Client, self identi
 // has reported.
 func (p *predecessor) unqueued() (ends []journal.RunRecord) {
 	for _, record := range p.Begun {
-		// For a run from the queue, p saved only the id.
+		// The store has the runs of which p has saved only the id.
 		if record == nil {
 			continue
 		}

@@ -368,31 +368,9 @@ func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*s
 	return s.readHeads(ctx, `WHERE pinned AND kind = 'run' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit)
 }
 
-// CancelsFor returns the newest undelivered cancels for a node, at most limit, and whether there are more. They are
-// sorted oldest first, so that a run names its first canceller.
-func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
-	// A cancel is pinned until it is delivered. One extra row shows whether there are more.
-	found, err := s.readHeads(ctx, `WHERE pinned AND kind = 'cancel' AND node = $1 ORDER BY id DESC LIMIT $2`, uuid(node), limit+1)
-	for _, e := range slices.Backward(found[:min(len(found), limit)]) {
-		cancels = append(cancels, *e.Cancel)
-	}
-	return cancels, len(found) > limit, err
-}
-
 // BusyNodes returns the nodes that have unfinished runs.
 func (s *Store) BusyNodes(ctx context.Context) (map[identity.UUID]bool, error) {
-	return s.nodesWith(ctx, "run")
-}
-
-// NodesWithCancels returns the nodes that have undelivered cancels.
-func (s *Store) NodesWithCancels(ctx context.Context) (map[identity.UUID]bool, error) {
-	return s.nodesWith(ctx, "cancel")
-}
-
-// nodesWith returns the nodes that have pinned entries of a kind. Pinned entries of the kind "run" are unfinished runs,
-// and those of the kind "cancel" are undelivered cancels.
-func (s *Store) nodesWith(ctx context.Context, kind string) (map[identity.UUID]bool, error) {
-	ids, err := s.ids(ctx, `SELECT DISTINCT node FROM tandem_entries WHERE pinned AND node IS NOT NULL AND kind = $1`, kind)
+	ids, err := s.ids(ctx, `SELECT DISTINCT node FROM tandem_entries WHERE pinned AND node IS NOT NULL AND kind = 'run'`)
 	nodes := make(map[identity.UUID]bool, len(ids))
 	for _, id := range ids {
 		nodes[id] = true

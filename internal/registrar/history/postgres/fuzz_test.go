@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 func FuzzRow_canBeWrittenAgain(f *testing.F) {
@@ -16,7 +17,7 @@ func FuzzRow_canBeWrittenAgain(f *testing.F) {
 		{Record: record},
 		{Event: &journal.Event{Seq: 1, Reason: "why"}},
 		{Claim: &journal.Claim{Key: journal.Hash{1}}},
-		{Cancel: &journal.KeptCancel{Owner: "alice"}},
+		{Cancel: &records.KeptCancel{Owner: "alice"}},
 		{Note: &store.Note{Kind: store.NotePart, Data: []byte("part")}},
 		store.CallEntry(record),
 	} {

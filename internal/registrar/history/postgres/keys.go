@@ -49,16 +49,6 @@ func scanHolder(r pgx.Row) (*journal.Claim, error) {
 	return e.Claim, nil
 }
 
-// Holder returns the reservation that ties an idempotency key to a run, or nil if the key is free. If there are
-// several, it prefers one whose run has started.
-func (s *Store) Holder(ctx context.Context, key journal.Hash) (holder *journal.Claim, err error) {
-	err = s.read(ctx, func(ctx context.Context) (err error) {
-		holder, err = scanHolder(s.readers.Query(ctx, holderQuery, key[:]))
-		return err
-	})
-	return holder, err
-}
-
 // Holders returns the reservation that ties each idempotency key to a run, or nil for a free key, in one round trip.
 // An error ends this registrar's leadership, because the leader can no longer be sure what is stored.
 func (t *leaderTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {

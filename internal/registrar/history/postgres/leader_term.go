@@ -206,14 +206,18 @@ func (t *leaderTerm) runOrEnd(ctx context.Context, timeout time.Duration, statem
 	return context.Cause(t.life)
 }
 
-// Open calls yield for each unfinished run and each note that the queue still needs, as the rows arrive. Notes are the
+// Open calls yield for each unfinished run, each kept cancel and each note that the queue still needs, as the rows arrive. Notes are the
 // queue's other records, such as schedules, and have the state keptState while they are needed.
 //
 // A hold only raises the epoch of the tables. Open yields a note for it until a dispatcher has written a segment in
 // that epoch.
 func (t *leaderTerm) Open(ctx context.Context, yield func(*store.Entry)) error {
+	const cancels = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE pinned AND kind = 'cancel' AND node IS NOT NULL`
 	const sql = `SELECT ` + headColumns + ` FROM tandem_entries e WHERE state IN ('` + keptState + `', 'queued', 'running', 'unknown') ORDER BY state, id`
 	return t.runOrEnd(ctx, maintenanceTimeout, func(ctx context.Context) error {
+		if err := eachEntry(t.work.Query(ctx, cancels), yield); err != nil {
+			return err
+		}
 		var row stored
 		var needsNote, isHoldKnown bool
 		err := t.work.Query(ctx, sql).each(row.targets(), func() error {

@@ -8,6 +8,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
 
@@ -38,9 +39,9 @@ func protected() (entries []*store.Entry, forever int) {
 	return []*store.Entry{
 		open, claim(open), waiting(),
 		{Note: &store.Note{ID: identity.New(), Kind: store.NotePool}},
-		{Cancel: &journal.KeptCancel{ID: identity.New(), Node: node}},
+		{Cancel: &records.KeptCancel{ID: identity.New(), Node: node}},
 		keyed, claimed, claim(claimed),
-		{Cancel: &journal.KeptCancel{ID: identity.New(), Node: node}, Released: true},
+		{Cancel: &records.KeptCancel{ID: identity.New(), Node: node}, Released: true},
 	}, 5
 }
 

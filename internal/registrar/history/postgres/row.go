@@ -100,8 +100,8 @@ func (r row) addTo(t *table) {
 		if !r.Released {
 			key, claimed = r.Claim.Key[:], r.Claim.Run
 		}
-	case r.Cancel != nil:
-		kind, run.Node = "cancel", r.Cancel.Node
+	case r.KeptCancel != nil:
+		kind, run.Node = "cancel", r.KeptCancel.Node
 	default:
 		kind = "note"
 		// Notes are the remaining records, such as schedules. By this state, a new leader finds those that the queue

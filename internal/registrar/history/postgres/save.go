@@ -22,10 +22,8 @@ var errDeposed = errors.New("another tenure has begun, or the database has chang
 
 // A saver merges entries into tandem_entries (P1).
 type saver struct {
-	db         executor
-	leaderTerm *leaderTerm // Unless it is nil, nothing is written once this leader term is over.
-	// declared gets the runs of the entries that the table has as declared lost. It may be nil.
-	declared    batch
+	db          executor
+	leaderTerm  *leaderTerm        // Unless it is nil, nothing is written once this leader term is over.
 	holdsQueued bool               // Each queued run that save adds or changes is put on hold.
 	onEnd       func(*journal.Run) // It may be nil.
 }
@@ -75,9 +73,7 @@ FROM unnest($1::uuid[], $2::bigint[], $3::boolean[]) n (id, version, needs) JOIN
 	LATERAL (SELECT e.version < n.version OR e.state = 'lost') m (matters)`
 
 // merge reads the stored versions of entries, and returns the merged rows that differ from them. Each row names the
-// version that it is based on, so that the write detects a concurrent change. Runs that the registrars, rather than
-// their nodes, called lost (IsVerdict) are collected in s.declared, so that the caller notices if a node still reports
-// them as open.
+// version that it is based on, so that the write detects a concurrent change.
 func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row, err error) {
 	ids := make([]pgtype.UUID, len(entries))
 	versions := make([]int64, len(entries))
@@ -103,10 +99,6 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 		}
 		// old is nil if the row is absent or damaged. The new entry then takes its place.
 		old, _ := was.entry()
-		// A caller that does not care about lost runs leaves the map nil.
-		if old != nil && old.IsVerdict() && s.declared != nil {
-			s.declared[old.ID()] = old
-		}
 		// Merge returns old itself if next adds nothing.
 		if e := store.Merge(old, next); e != old {
 			// An imported queued run may have run elsewhere, so it waits for an operator.

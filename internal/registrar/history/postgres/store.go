@@ -67,8 +67,7 @@ type Store struct {
 	renewedUntil time.Time // It belongs to the pruning; see [Store.renewInputs].
 
 	// These belong to the writer, and describe its last round.
-	isDurable bool  // It has ended with all on the standbys.
-	declared  batch // Its runs that the table has as declared lost.
+	isDurable bool // It has ended with all on the standbys.
 
 	// These belong to the check that has the turn.
 	member     member

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/chans"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
@@ -18,7 +17,7 @@ const (
 	maxBytes   = 4 << 20  // Their bytes.
 	// slowRound is from when a round may have waited for a commit of another registrar, which has then given up.
 	slowRound = time.Second
-	// gatherTime is the longest that a write waits for others, unless it is urgent. Each registrar gets each report, and
+	// gatherTime is the longest that a write waits for others, unless it is urgent. Each registrar gets each event, and
 	// waits for another time. So mostly one of them writes it, and the others find it there.
 	gatherTime = 40 * time.Millisecond
 )
@@ -30,41 +29,19 @@ func (s *Store) Put(entries []*store.Entry, done func(error)) {
 	s.outbox.Put(entries, done != nil, done)
 }
 
-// PutReport buffers the entries of a node's report, and calls done with the result of their commit. Before that, it
-// calls lost for each run that the node reports as open although the registrars have given it up as lost. The write
-// collects such runs in s.declared. Without isQuick, the entries wait briefly to share a write with others.
-func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store.Entry), done func(error)) {
-	var open []identity.UUID
-	for _, e := range entries {
-		if e.IsOpen() {
-			open = append(open, e.ID())
-		}
-	}
-	s.outbox.Put(entries, isQuick, func(err error) {
-		for _, id := range open {
-			// The map belongs to the writer goroutine. Only a callback with a nil error is sure to run there.
-			if err == nil && s.declared[id] != nil {
-				lost(s.declared[id])
-			}
-		}
-		done(err)
-	})
-}
-
 // Write adds entries, and waits until they and all earlier ones are committed.
 func (s *Store) Write(ctx context.Context, entries []*store.Entry) error {
 	return s.outbox.Await(ctx, entries)
 }
 
 // write flushes the outbox until the store closes, and retries after failures. Unless a write is urgent, it first waits
-// for a random time: all registrars get the same reports, so usually one writes them and the others find them stored.
+// for a random time: all registrars get the same events, so usually one writes them and the others find them stored.
 func (s *Store) write() {
 	var logged uint64 // How many dropped entries the log has.
 	var loggedAt time.Time
 	for {
 		if dropped := s.outbox.Usage().Dropped; dropped > logged && time.Since(loggedAt) > time.Minute {
-			// Log: The registrar's buffer is full, so `tandem explain` may lack these `count` events. Nodes repeat
-			// their reports of runs.
+			// Log: The registrar's buffer is full, so `tandem explain` may lack these `count` events.
 			s.cfg.Logger.Warn("events are dropped, because the database does not take them", slog.Uint64("count", dropped-logged))
 			logged, loggedAt = dropped, time.Now()
 		}
@@ -118,10 +95,7 @@ func (s *Store) flush() error {
 // slow, it also waits for the synchronous standbys. In both cases, an interrupted commit may have left entries on the
 // primary alone, where they look stored although a failover would lose them.
 func (s *Store) writeRound(entries []*store.Entry) error {
-	// Collect the runs among entries that the registrars have already given up as lost. PutReport tells its caller if a
-	// node still reports one of them as open.
-	s.declared = make(batch)
-	to := saver{db: s.background, declared: s.declared, onEnd: s.cfg.OnEnd}
+	to := saver{db: s.background, onEnd: s.cfg.OnEnd}
 	began, wasDurable := time.Now(), s.isDurable
 	s.isDurable = false
 	for len(entries) > 0 {

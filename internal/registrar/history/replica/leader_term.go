@@ -44,8 +44,8 @@ func (s *Store) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
 // changesQueue reports whether a dispatcher must know of e, which has not come from it.
 func (s *Store) changesQueue(e *store.Entry) bool {
 	stored := s.file.Head(e.ID())
-	replacesWaitingRun := stored != nil && stored.IsWaiting()
-	return e.Note != nil || e.IsUnbegun() || replacesWaitingRun
+	replacesOpenRun := stored != nil && stored.IsOpen()
+	return e.IsPinned() || e.Note != nil || replacesOpenRun
 }
 
 // endOnError ends the leader term if err is not nil. It returns why the term is over, or nil while it lasts.

@@ -170,35 +170,14 @@ func (s *Store) Tallies(ctx context.Context, q queue.TallyQuery, yield func(*que
 	return cmp.Or(err, damage)
 }
 
-// Holder waits until the file is current, and returns the claim that holds an idempotency key, or nil.
-func (s *Store) Holder(ctx context.Context, key journal.Hash) (*journal.Claim, error) {
-	return readCurrent(ctx, s, func() *journal.Claim { return s.file.Holder(key) })
-}
-
 // OpenOn waits until the file is current, and returns the newest unfinished runs of a node, at most limit.
 func (s *Store) OpenOn(ctx context.Context, node identity.UUID, limit int) ([]*store.Entry, error) {
 	return readCurrent(ctx, s, func() []*store.Entry { return s.file.OpenOn(node, limit) })
 }
 
-// CancelsFor waits until the file is current, and returns at most limit undelivered cancels for a node, and whether
-// there are more.
-func (s *Store) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
-	cancels, err = readCurrent(ctx, s, func() (cancels []journal.KeptCancel) {
-		cancels, more = s.file.CancelsFor(node, limit)
-		return cancels
-	})
-	return cancels, more, err
-}
-
 // BusyNodes waits until the file is current, and returns the nodes that have unfinished runs.
 func (s *Store) BusyNodes(ctx context.Context) (map[identity.UUID]bool, error) {
 	return readCurrent(ctx, s, s.file.BusyNodes)
-}
-
-// NodesWithCancels returns the nodes that have undelivered cancels. It does not wait for the log, because its callers
-// poll.
-func (s *Store) NodesWithCancels(context.Context) (map[identity.UUID]bool, error) {
-	return s.file.NodesWithCancels(), nil
 }
 
 // Backup writes what the file has, also without a majority.

@@ -82,7 +82,7 @@ func (o *sender) round(flush func(*sender, []*store.Entry) error) error {
 }
 
 // deliver flushes the outbox o until the store closes, and retries after failures. Unless entries are urgent, they wait
-// briefly to share a commit. A follower waits longer: the leader gets the same reports from the nodes, and usually
+// briefly to share a commit. A follower waits longer: the leader gets the same events from the nodes, and usually
 // commits them first.
 func (s *Store) deliver(o *sender) {
 	for s.life.Err() == nil {
@@ -195,27 +195,6 @@ func (s *Store) senderFor(entries []*store.Entry) *sender {
 // written.
 func (s *Store) Put(entries []*store.Entry, done func(error)) {
 	s.senderFor(entries).Put(entries, done != nil, done)
-}
-
-// PutReport buffers the entries of a node's report, and calls done with the result of their commit, or at once if the
-// node does not need them on disk first (isQuick). It calls lost for each run that the node reports as open although
-// the registrars declared it lost (IsVerdict). Only the leader flushes at once, because followers get the same report.
-func (s *Store) PutReport(entries []*store.Entry, isQuick bool, lost func(*store.Entry), done func(error)) {
-	for _, e := range entries {
-		if !e.IsOpen() {
-			continue
-		}
-		if stored := s.file.Head(e.ID()); stored != nil && stored.IsVerdict() {
-			lost(stored)
-		}
-	}
-	if isQuick {
-		// The write is not urgent, and nobody waits for its result.
-		s.records.Put(entries, false, nil)
-		done(nil)
-		return
-	}
-	s.records.Put(entries, s.leads(), done)
 }
 
 // Flush commits the buffered records, and waits until the file has written them and reported their ends. A commit alone

@@ -13,7 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
-// An Entry is a run, an event, a claim, a cancel or a note: exactly one of these fields is set. An entry does not
+// An Entry is a run, an event, a claim, a kept cancel or a note: exactly one of these fields is set. An entry does not
 // change once the store has it, and callers must not change those that they get.
 type Entry struct {
 	Record  *journal.RunRecord `cbor:"1,keyasint,omitempty"`
@@ -22,7 +22,9 @@ type Entry struct {
 	// Restored says that Record is from a backup, and was not over then. The run may have begun or ended since.
 	// A queued run is then on hold.
 	Restored bool `cbor:"23,keyasint,omitempty"`
-	// Waiting belongs to a Record in the queue, until a node reports it or it ends. No limit removes it.
+	// Cancel belongs to an open Record that a node has. The dispatcher repeats it until that reports the end.
+	Cancel *queue.Cancel `cbor:"42,keyasint,omitempty"`
+	// Waiting belongs to a Record in the queue, until it begins or ends. No limit removes it.
 	Waiting *queue.Waiting `cbor:"24,keyasint,omitempty"`
 	// SortID belongs to a Record whose id does not tell when it was queued; see [Entry.SortKey].
 	SortID identity.UUID `cbor:"41,keyasint,omitzero"`
@@ -31,10 +33,10 @@ type Entry struct {
 	Node  identity.NodeID `cbor:"5,keyasint,omitzero"` // Of Event, whose encoding leaves it out.
 
 	Claim    *journal.Claim `cbor:"6,keyasint,omitempty"`
-	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key, or Cancel or Note is no longer needed.
+	Released bool           `cbor:"7,keyasint,omitempty"` // Claim no longer holds its key, or KeptCancel or Note is no longer needed.
 
-	Cancel     *journal.KeptCancel `cbor:"16,keyasint,omitempty"`
-	CancelSpan [25]byte            `cbor:"40,keyasint,omitzero"` // Only for [Entry.Upgrade]: a stored Cancel may have its Span here.
+	KeptCancel *records.KeptCancel `cbor:"16,keyasint,omitempty"`
+	CancelSpan [25]byte            `cbor:"40,keyasint,omitzero"` // Only for [Entry.Upgrade]: a stored KeptCancel may have its Span here.
 
 	Note *Note `cbor:"25,keyasint,omitempty"`
 
@@ -50,8 +52,8 @@ type Source uint8
 
 // The sources of a run.
 const (
-	FromEvent  Source = iota // It has the owner, the actor and the outcome.
-	FromList                 // The node has listed it, without anything private.
+	FromEvent  Source = iota // It has the owner, the actor and the outcome. A verdict has this source.
+	FromList                 // The node has reported a partial record.
 	FromReport               // The node has reported its record.
 	Declared                 // It is lost for good, so nothing replaces such an entry. Only stored entries have this; see package records.
 )
@@ -68,7 +70,7 @@ const (
 // IsValid reports whether e is exactly one of a run, an event, a claim, a cancel and a note.
 func (e *Entry) IsValid() bool {
 	kinds := 0
-	for _, is := range [...]bool{e.Record != nil, e.Event != nil, e.Claim != nil, e.Cancel != nil, e.Note != nil} {
+	for _, is := range [...]bool{e.Record != nil, e.Event != nil, e.Claim != nil, e.KeptCancel != nil, e.Note != nil} {
 		if is {
 			kinds++
 		}
@@ -85,8 +87,8 @@ func (e *Entry) ID() (id identity.UUID) {
 	case e.Claim != nil:
 		// A claim is identified by the attempt to take its idempotency key.
 		return e.Claim.Attempt
-	case e.Cancel != nil:
-		return e.Cancel.ID
+	case e.KeptCancel != nil:
+		return e.KeptCancel.ID
 	case e.Note != nil:
 		return e.Note.ID
 	}
@@ -147,6 +149,12 @@ func (e *Entry) Version() uint32 {
 	if queue.IsOverdue(r) { // That follows the report of its begin.
 		detail |= 8
 	}
+	if e.Cancel != nil && r.State == journal.RunRunning { // Before the begin, a cancel raises Moves.
+		detail++
+		if e.Cancel.Kill {
+			detail++
+		}
+	}
 	// Moves rises whenever the run is offered to a node, taken, or taken back. It outranks the stage, because a run
 	// that is taken back or retried is queued again. The cap keeps Moves out of the top bit.
 	return uint32(min(max(r.Moves, 0), 1<<23-1))<<8 | stage<<4 | detail
@@ -168,7 +176,7 @@ func (e *Entry) IsFirstEnd(old *Entry) bool {
 }
 
 // isPending reports whether e is a cancel that its node has not got yet.
-func (e *Entry) isPending() bool { return e.Cancel != nil && !e.Released }
+func (e *Entry) isPending() bool { return e.KeptCancel != nil && !e.Released }
 
 // Outcome returns how the run of e has ended.
 func (e *Entry) Outcome() *queue.Outcome {
@@ -191,14 +199,16 @@ func (e *Entry) Size() int {
 	switch {
 	case e.Waiting != nil && e.Record != nil:
 		return 768 + e.Record.Size() + len(e.Waiting.Request)
+	case e.Record != nil && e.Cancel != nil:
+		return 768 + e.Record.Size() + len(e.Cancel.Reason)
 	case e.Record != nil:
 		return 512 + e.Record.Size()
 	case e.Note != nil:
 		return 512 + len(e.Note.Data)
 	case e.Event != nil:
 		return 768 + len(e.Event.Reason) + len(e.Event.Cause) + len(e.Event.OriginReason)
-	case e.Cancel != nil:
-		return 512 + len(e.Cancel.Reason)
+	case e.KeptCancel != nil:
+		return 512 + len(e.KeptCancel.Reason)
 	}
 	return 512
 }
@@ -211,7 +221,9 @@ func Merge(old, next *Entry) *Entry {
 		return cmp.Or(old, next)
 	case old.Record != nil && next.Record != nil:
 		return mergeRuns(old, next).withSortID(cmp.Or(old.SortID, next.SortID))
-	// Reservations of idempotency keys, cancels, and other data such as schedules are replaced whole by a higher
+	case isWithdrawalOf(old, next) && next.Version() > old.Version():
+		return next
+		// Reservations of idempotency keys, cancels, and other data such as schedules are replaced whole by a higher
 	// version of the same kind. Events never change.
 	case isRevisionOf(old, next) && next.Version() > old.Version():
 		return next
@@ -225,8 +237,8 @@ func isRevisionOf(old, next *Entry) bool {
 	switch {
 	case old.Claim != nil:
 		return next.Claim != nil
-	case old.Cancel != nil:
-		return next.Cancel != nil
+	case old.KeptCancel != nil:
+		return next.KeptCancel != nil
 	}
 	return old.Note != nil && next.Note != nil
 }

@@ -93,7 +93,7 @@ func (e *Entry) nodeKeyword() keyword {
 	case e.IsOpen() && !e.IsWaiting():
 		return nodeKeyword(e.Record.Run.Node.UUID)
 	case e.isPending():
-		return cancelKeyword(e.Cancel.Node.UUID)
+		return cancelKeyword(e.KeptCancel.Node.UUID)
 	}
 	return ""
 }
@@ -146,7 +146,7 @@ func (e *Entry) keywords() (all []keyword) {
 		}
 	// This is a cancel that its node has not got yet.
 	case e.isPending():
-		all = []keyword{cancelKeyword(e.Cancel.Node.UUID)}
+		all = []keyword{cancelKeyword(e.KeptCancel.Node.UUID)}
 	// The only kind left is the claim of an idempotency key.
 	case !e.Released:
 		all = []keyword{hashedKeyword(byKey, string(e.Claim.Key[:])), claimKeyword(e.Claim.Run)}

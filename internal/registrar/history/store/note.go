@@ -44,6 +44,7 @@ const (
 	NoteCancelSummary                     // One version of the summary of a cancel.
 	NoteConversion                        // It names parts that are about to become pieces. It stays until it is released.
 	NotePiece                             // A piece of a result, or of arguments, that a record has no room for.
+	NoteWithdrawal                        // It has the id of a run that has never begun; see withdrawal.go. It is always released.
 )
 
 // An Expiry says when the limits of the history remove a note. So a store also handles kinds that it does not know.

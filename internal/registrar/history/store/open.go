@@ -2,28 +2,16 @@ package store
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-// This file finds what is not settled yet: open runs, and cancels that their nodes have not got.
+// This file finds entries by their node: open runs, and kept cancels.
 
 // OpenOn returns the newest open runs of a node, at most limit.
 func (s *Store) OpenOn(node identity.UUID, limit int) []*Entry {
 	found, _ := s.onNode(nodeKeyword(node), limit)
 	return found
-}
-
-// CancelsFor returns the newest pending cancels for a node, at most limit, and whether there are more. They are in
-// the order in which they were made, so that the first canceller of a run is the one who is named.
-func (s *Store) CancelsFor(node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool) {
-	found, more := s.onNode(cancelKeyword(node), limit)
-	for _, e := range slices.Backward(found) {
-		cancels = append(cancels, *e.Cancel)
-	}
-	return cancels, more
 }
 
 // onNode returns the newest entries that have that keyword of a node.
@@ -33,9 +21,6 @@ func (s *Store) onNode(of keyword, limit int) (found []*Entry, more bool) {
 
 // BusyNodes returns the nodes that have open runs.
 func (s *Store) BusyNodes() map[identity.UUID]bool { return s.nodesOf(byNode) }
-
-// NodesWithCancels returns the nodes for which there are pending cancels.
-func (s *Store) NodesWithCancels() map[identity.UUID]bool { return s.nodesOf(byCancel) }
 
 // nodesOf returns the nodes in the index of open runs (byNode) or pending cancels (byCancel), including entries still
 // in memory. It skips from node to node without reading all rows.

@@ -137,7 +137,7 @@ func (t *txn) replace(old, e *item) (err error) {
 	if r := e.Record; r != nil && len(r.Args)+len(r.Result)+len(r.Details)+len(r.Output) > 0 {
 		head.HasBody, sealedBody = true, sealWithCRC(body{r.Args, r.Result, r.Details, r.Output})
 		err = cmp.Or(err, t.denseBucket(bucketBodies).Put(id[:], sealedBody))
-	} else if r != nil {
+	} else if r != nil || e.IsWithdrawal() {
 		// With HasBody set and no body, the run keeps loading as damaged, until an intact copy replaces it. t.damaged
 		// collects the entries that need such a copy.
 		head.HasBody = e.hasDamagedBody

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/tandem-actors/tandem/identity"
@@ -29,6 +30,13 @@ func QueueShare(limit int64) int64 { return limit / 4 * 3 }
 // IsUnbegun reports whether e is a run from the queue of the store that no node is known to have begun.
 func (e *Entry) IsUnbegun() bool {
 	return e.Record != nil && e.Record.Run.Stored && e.Record.Run.State == journal.RunQueued
+}
+
+// IsAssigned reports whether the dispatcher has given the run e to a node, which has not reported its begin.
+func (e *Entry) IsAssigned() bool {
+	r := &e.Record.Run
+	isOnItsWay := e.Waiting != nil || r.To == r.Node
+	return r.State == journal.RunQueued && r.Node != identity.NodeID{} && isOnItsWay
 }
 
 // Held returns the run e on hold.
@@ -96,7 +104,7 @@ func (s *Store) Lookup(file identity.UUID, ids []identity.UUID, whole bool) ([]*
 // idsPerPage is how many entries one transaction of a long read takes.
 const idsPerPage = 1024
 
-// Unsettled calls yield for each unfinished run, without its arguments and output, and for each note that the queue
+// Unsettled calls yield for each unfinished run, without its arguments and output, each kept cancel, and each note that the queue
 // still needs. Notes are what the queue stores besides runs, such as schedules. A damaged history file is replaced by
 // one with a new id, so Unsettled fails unless the current one has the id file. No transaction is open while yield
 // runs.
@@ -114,6 +122,12 @@ func (s *Store) Unsettled(ctx context.Context, file identity.UUID, yield func(*E
 	})
 	if err != nil {
 		return err
+	}
+	for node := range s.nodesOf(byCancel) {
+		kept, _ := s.onNode(cancelKeyword(node), math.MaxInt32)
+		for _, e := range kept {
+			yield(e)
+		}
 	}
 	return s.each(ctx, file, byNote, func(e *Entry) error {
 		// Entries that are not on disk yet have no index, so all of them get here, not only notes. IsPinned rules out

@@ -87,7 +87,7 @@ func (e *Entry) HasKey() bool {
 	case e.Claim != nil:
 		return !e.Released
 	}
-	return e.Cancel != nil && e.Released
+	return e.KeptCancel != nil && e.Released
 }
 
 // classOf returns the class of e, which decides how early e is evicted from a full file. stamp is when e last changed.

@@ -32,11 +32,11 @@ func (e *Entry) Lose(ended time.Time, how string) *Entry {
 		r.Reason = "never begun: " + r.Reason
 		r.NeverBegun = true
 	}
-	// Moves is part of the version. A node's reports about a run from the queue raise it by ReportVersionStep, and none
+	// Moves is part of the version. A node's reports raise it by ReportVersionStep, and none
 	// has arrived yet, so it is raised here. A pending cancel has already added a part of that step.
-	if e.IsUnbegun() && e.Waiting != nil {
+	if e.IsAssigned() {
 		r.Moves += queue.ReportVersionStep
-		if e.Waiting.Cancel != nil {
+		if e.Cancel != nil {
 			r.Moves -= queue.CancelVersionStep
 		}
 	}
