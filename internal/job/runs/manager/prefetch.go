@@ -53,7 +53,7 @@ func (pf *prefetcher) addWants(req *request) {
 	asked := 0
 	for i := range c.ended {
 		s := c.ended[i].reserver
-		if len(s.prefetched.successes) == 0 || s.offer.Runs == 0 || !s.isActive() {
+		if s == nil || len(s.prefetched.successes) == 0 || s.offer.Runs == 0 || !s.isActive() {
 			continue
 		}
 		want := slices.Index(req.reservers, s)
@@ -143,7 +143,7 @@ func (pf *prefetcher) hasFreeWorker(p *pool.Pool, taken int) bool {
 	c := pf.m.consumer
 	taken += c.busy[p]
 	for i := range c.ended {
-		if c.ended[i].reserver.pool == p {
+		if s := c.ended[i].reserver; s != nil && s.pool == p {
 			taken--
 		}
 	}
