@@ -32,7 +32,7 @@ export async function sendStart<T>(gateway: Gateway, request: Request, chosen: s
 
 /**
  * Sends the request that starts a run. If the run has an id, it also repeats the request while that is in doubt.
- * A run without a queue or a key gets only an id that the caller has chosen, because that needs the registrars.
+ * A run without a queue or a key gets only an id that the caller has chosen, because the gateway must look that up first.
  */
 async function sendWithId<T>(gateway: Gateway, request: Request, chosen: string | undefined): Promise<T> {
   if (chosen === "") throw new TypeError("runId is empty; leave it out, or pass the result of newRunId()");
