@@ -5,16 +5,25 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
-	"github.com/tandem-actors/tandem/telemetry"
+	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-func TestCancel_losesNothingWhenItIsKept(t *testing.T) {
+func TestCancel_selectsByAllThatItNames(t *testing.T) {
 	t.Parallel()
-	want := queue.Cancel{
-		ID: identity.New(), Run: identity.New(), Batch: identity.New(), Owner: "alice", By: identity.ActorID{Name: "bob", UUID: identity.New()},
-		Reason: "why", Kill: true, Wave: identity.New(), Replaces: true, Span: telemetry.Carrier{1},
-	}
-	if got := queue.FromKept(new(want.KeptFor(identity.NodeID{}))); *got != want {
-		t.Errorf("a kept cancel gives %+v, want %+v", got, want)
+	r, other := journal.Run{ID: identity.New(), Batch: identity.New(), By: "alice/ci"}, identity.New()
+	for c, want := range map[queue.Cancel]bool{
+		{}:                               false,
+		{Run: r.ID}:                      true,
+		{Run: other}:                     false,
+		{Batch: r.Batch}:                 true,
+		{Batch: other, Owner: "alice"}:   false,
+		{Owner: "alice"}:                 true,
+		{Owner: "ali"}:                   false,
+		{Batch: r.Batch, Owner: "bob"}:   false,
+		{Batch: r.Batch, Owner: "alice"}: true,
+	} {
+		if got := c.Selects(&r); got != want {
+			t.Errorf("%+v selects the run: %t", c, got)
+		}
 	}
 }

@@ -15,7 +15,7 @@ func TestNotice_splitsIntoMessagesThatFit(t *testing.T) {
 	whole := queue.Notice{AsksPosition: true}
 	for i := range 64 {
 		whole.Offers = append(whole.Offers, queue.Offer{Endpoints: []string{fmt.Sprintf("%0200d", i)}})
-		whole.Unbegun = append(whole.Unbegun, queue.Return{Run: identity.New()})
+		whole.Expected = append(whole.Expected, queue.Return{Run: identity.New()})
 		whole.Cancels = append(whole.Cancels, queue.Cancel{ID: identity.New(), Reason: strings.Repeat("x", 1000)})
 		whole.Recalls = append(whole.Recalls, queue.Subqueue{Owner: fmt.Sprint(i)})
 	}
@@ -26,7 +26,7 @@ func TestNotice_splitsIntoMessagesThatFit(t *testing.T) {
 		if err := queue.Unmarshal(data, &part); err != nil || len(data) > limit {
 			t.Fatalf("a message has %d bytes: %v", len(data), err)
 		}
-		got.Offers, got.Unbegun = append(got.Offers, part.Offers...), append(got.Unbegun, part.Unbegun...)
+		got.Offers, got.Expected = append(got.Offers, part.Offers...), append(got.Expected, part.Expected...)
 		got.Cancels, got.Recalls = append(got.Cancels, part.Cancels...), append(got.Recalls, part.Recalls...)
 		got.AsksPosition = got.AsksPosition || part.AsksPosition
 	})

@@ -26,12 +26,11 @@ type wireRequest struct {
 	Release  *queue.Selection       `cbor:"10,keyasint,omitempty"`
 	Status   bool                   `cbor:"11,keyasint,omitempty"`
 	IsSample bool                   `cbor:"13,keyasint,omitempty"`
-	Claim    *journal.Claim         `cbor:"14,keyasint,omitempty"`
 	Size     *queue.Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *queue.Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID        `cbor:"22,keyasint,omitempty"`
 	Tree     *queue.Tree            `cbor:"23,keyasint,omitempty"`
-	Join     *journal.Run           `cbor:"24,keyasint,omitempty"`
+	Share    *queue.Share           `cbor:"24,keyasint,omitempty"`
 	Loss     *queue.Loss            `cbor:"25,keyasint,omitempty"`
 	Waiters  []queue.Waiter         `cbor:"26,keyasint,omitempty"`
 	Schedule *queue.ScheduleRequest `cbor:"40,keyasint,omitempty"`
@@ -59,7 +58,8 @@ func TestRequest_keepsItsKeys(t *testing.T) {
 		{add, wireRequest{Add: add}},
 		{&queue.Part{ID: fuzzID}, wireRequest{Upload: &queue.Part{ID: fuzzID}}},
 		{queue.Fetch{Part: fuzzID}, wireRequest{Fetch: fuzzID}},
-		{&queue.Exchange{Node: fuzzNode}, wireRequest{Exchange: &queue.Exchange{Node: fuzzNode}}},
+		{&queue.Exchange{Renew: ids}, wireRequest{Exchange: &queue.Exchange{Renew: ids}}},
+		{&queue.Exchange{Node: fuzzNode}, wireRequest{Exchange: &queue.Exchange{Node: fuzzNode}, IsSample: true}},
 		{queue.CancelRuns{Cancel: &queue.Cancel{Run: fuzzID}}, wireRequest{Cancel: &queue.Cancel{Run: fuzzID}}},
 		{&queue.Await{Run: fuzzID}, wireRequest{Await: &queue.Await{Run: fuzzID}}},
 		{queue.Declare{Pools: pools}, wireRequest{Declare: pools}},
@@ -68,13 +68,12 @@ func TestRequest_keepsItsKeys(t *testing.T) {
 		{queue.Release{}, wireRequest{Release: &queue.Selection{}}},
 		{queue.StatusQuery{}, wireRequest{Status: true}},
 		{queue.StatusQuery{IsSample: true}, wireRequest{Status: true, IsSample: true}},
-		{queue.ClaimKey{Claim: &journal.Claim{Run: fuzzID}}, wireRequest{Claim: &journal.Claim{Run: fuzzID}}},
 		{&queue.Size{Jobs: 3}, wireRequest{Size: &queue.Size{Jobs: 3}}},
 		{&queue.Gone{Node: fuzzNode}, wireRequest{Gone: &queue.Gone{Node: fuzzNode}}},
 		{queue.Forecast(ids), wireRequest{Forecast: ids, IsSample: true}},
 		{&queue.Tree{Root: fuzzID}, wireRequest{Tree: &queue.Tree{Root: fuzzID}}},
-		{queue.Join{Run: &fuzzRun}, wireRequest{Join: &fuzzRun}},
-		{&queue.Loss{Runs: ids}, wireRequest{Loss: &queue.Loss{Runs: ids}}},
+		{&queue.Share{Run: fuzzID}, wireRequest{Share: &queue.Share{Run: fuzzID}}},
+		{&queue.Loss{Node: fuzzID}, wireRequest{Loss: &queue.Loss{Node: fuzzID}}},
 		{queue.Waiters{{Run: fuzzID}}, wireRequest{Waiters: []queue.Waiter{{Run: fuzzID}}, IsSample: true}},
 		{&queue.ScheduleRequest{ID: fuzzID}, wireRequest{Schedule: &queue.ScheduleRequest{ID: fuzzID}}},
 		{queue.Declare{Pools: pools, Schedules: declared}, wireRequest{Declare: pools, Declared: declared}},
@@ -103,5 +102,21 @@ func TestMessage_ofAnotherProtocolIsRefused(t *testing.T) {
 		if _, _, err := queue.DecodeRequest(queue.Marshal(map[int]any{0: protocol, 11: true})); !errors.As(err, new(*release.MismatchError)) {
 			t.Errorf("protocol %d: got %v", protocol, err)
 		}
+	}
+}
+
+func TestExchange_W5_needsTheProofOfATermUnlessItIsEmpty(t *testing.T) {
+	t.Parallel()
+	one := make([]journal.RunRecord, 1)
+	for _, x := range []queue.Exchange{
+		{Wants: make([]queue.Want, 1)}, {States: one}, {Ended: one}, {Returned: make([]queue.Return, 1)},
+		{Renew: make([]identity.UUID, 1)}, {IsUnsure: true}, {Input: new(queue.Input)},
+	} {
+		if queue.IsSample(&x) {
+			t.Errorf("%+v is answered without a commit", x)
+		}
+	}
+	if !queue.IsSample(&queue.Exchange{Node: fuzzNode, Seen: new(queue.Position)}) {
+		t.Error("a sign of life takes a commit")
 	}
 }

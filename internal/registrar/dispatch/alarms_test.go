@@ -83,7 +83,7 @@ func TestUnique_Q17HoldsForOneOwnerWhileTheRunIsOpen(t *testing.T) {
 		if both[1].Run.ID != run.ID || w.add(unique) != run.ID || w.add(unique, by("bob")) == run.ID {
 			w.Fatal("not exactly the starts of its owner get the open run")
 		}
-		w.put(w.report(run, journal.RunOK))
+		w.tells(w.report(run, journal.RunOK))
 		next := w.add(unique)
 		w.pass(maintainEvery)
 		if next == run.ID || w.add(unique) != next {

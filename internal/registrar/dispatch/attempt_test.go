@@ -18,7 +18,7 @@ func TestLoss_ofLargeRunsIsSpreadOverCommits(t *testing.T) {
 			w.run(id).Label = label
 		}
 		for _, want := range []int{2, 1} {
-			if got := w.ask(&queue.Loss{Node: a.Node.UUID, Runs: ids}).Count; got != want {
+			if got := w.ask(&queue.Loss{Node: a.Node.UUID}).Count; got != want {
 				w.Errorf("a commit loses %d runs, want %d", got, want)
 			}
 		}

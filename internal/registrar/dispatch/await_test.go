@@ -169,8 +169,7 @@ func TestQ38_everyEndWakesItsReaders(t *testing.T) {
 
 		id := w.add()
 		answer = w.awaitsEnd(id)
-		w.put(w.report(w.takes(a, id)[0], journal.RunOK))
-		w.live(maintainEvery)
+		w.ask(loses(w.takes(a, id)[0]))
 		w.wantSentOn("after an end without an exchange", answer())
 	})
 }
@@ -221,6 +220,7 @@ func TestQ38_onlyANodesEndOfAQueuedRunIsGiven(t *testing.T) {
 			e := &store.Entry{Record: &w.returns42(w.takes(a, id)[0]).Ended[0], Source: store.FromReport}
 			change(e)
 			w.entries[id] = e
+			w.newTerm()
 			w.wantSentOn("for "+what, w.awaitsEnd(id)())
 		}
 	})

@@ -48,11 +48,12 @@ func (s *queueState) checkAssigned() {
 		if a.run.Stored && !a.isUnbegun() { // A run that keeps working shows that its node is healthy.
 			s.health.Works(s.round.now, order.Subqueue(subqueueOf(&a.run)), a.run.Actor.Node, a.since)
 		}
-		if m := s.markers.ofTreeWith(&a.run); m != nil && a.cancel == nil {
+		s.assigned.ask(a)
+		if a.cancel != nil {
+			s.assigned.sendCancel(a)
+		} else if m := s.markers.ofTreeWith(&a.run); m != nil {
 			s.stopLater([]identity.UUID{id}, &m.Cancel)
 		}
-		s.assigned.ask(a)
-		s.assigned.sendCancel(a)
 	}
 }
 

@@ -83,6 +83,7 @@ func (s *queueState) undoBegin(e *store.Entry, r queue.Return) *store.Entry {
 	run.Kept, run.Attached = false, 0
 	run.Progress = nil
 	e.Waiting = new(*w)
+	e.Waiting.Cancel = nil
 	e.Cancel = s.cancelOfAssigned(a)
 	if t.request() == nil { // A node must not name the parts of another request, or a wrong size.
 		e.Waiting.Parts, e.Waiting.Size = nil, len(w.Request)

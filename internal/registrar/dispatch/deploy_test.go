@@ -65,7 +65,7 @@ func TestDeploy_Q28RestoresARunThatCountedAsRunning(t *testing.T) {
 		for parts, o := range []option{checked, w.withPart} {
 			id := w.add(o)
 			given := w.tries(wants(a, 1), true)
-			w.put(w.report(given.Run, journal.RunRunning))
+			w.tells(w.report(given.Run, journal.RunRunning))
 			w.pass(maintainEvery)
 			w.newTerm()
 			back := mismatches(given.Run, queue.Mismatch{Waiting: &given.Waiting})

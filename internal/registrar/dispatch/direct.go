@@ -65,6 +65,7 @@ func (s *queueState) addAtNode(a *queue.Add) queue.Answer {
 func (s *queueState) withdraw(a *assignment, e *store.Entry) {
 	if a.cancel == nil && !a.isShown {
 		s.round.write(store.Withdrawal(&e.Record.Run))
+		s.keys.free(e.Record)
 		s.untrack(a.run.ID)
 		s.unindexEndedRun(&a.run)
 		return

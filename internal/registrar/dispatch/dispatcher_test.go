@@ -51,12 +51,12 @@ func TestStart_Q1_outlastsATerm(t *testing.T) {
 		c := w.serve()
 		got, err := c.Ask(w.Context(), start(withKey(1, 1)))
 		w.check(err)
-		holder, err := c.Claim(w.Context(), *claims(1, identity.New()).Claim)
-		if err != nil || holder == nil || holder.Run != got.Run.ID {
-			w.Errorf("the key is held by %+v, %v; want run %v", holder, err, got.Run.ID)
+		found, err := c.Ask(w.Context(), start(withKey(1, 1), looksUp))
+		if err != nil || found.Run == nil || found.Run.ID != got.Run.ID {
+			w.Errorf("the key is held by %+v, %v; want run %v", found.Run, err, got.Run.ID)
 		}
 		w.noMoreKeys = true
-		if _, err := c.Ask(w.Context(), start(withKey(2, 1))); !errors.Is(err, journal.ErrKeyRefused) {
+		if refused, err := c.Ask(w.Context(), start(withKey(2, 1))); err == nil || refused.Refusal != queue.NoRoomForKey {
 			w.Errorf("without room for keys: %v", err)
 		}
 	})
@@ -67,7 +67,7 @@ type leadFunc func(context.Context) (LeaderTerm, error)
 
 func (f leadFunc) Lead(ctx context.Context) (LeaderTerm, error) { return f(ctx) }
 
-func TestDispatcher_answersAndTakesSurveysOnlyDuringATerm(t *testing.T) {
+func TestDispatcher_answersOnlyDuringATerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		elected := make(chan struct{})
 		w.cfg.Store = leadFunc(func(ctx context.Context) (LeaderTerm, error) {
@@ -81,8 +81,8 @@ func TestDispatcher_answersAndTakesSurveysOnlyDuringATerm(t *testing.T) {
 		serves := func(want bool) {
 			w.Helper()
 			_, err := c.Ask(w.Context(), queue.Ping{})
-			if isTold := d.Tell(NodeReport{}); isTold != want || (err == nil) != want {
-				w.Errorf("with a term: %v; it takes a node report: %v, and a ping gets the error %v", want, isTold, err)
+			if leads := d.IsLeader(); leads != want || (err == nil) != want {
+				w.Errorf("with a term: %v; it leads: %v, and a ping gets the error %v", want, leads, err)
 			}
 		}
 		serves(false)

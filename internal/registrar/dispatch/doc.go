@@ -14,7 +14,7 @@
 //	            ▼   +3: its node returns it; with a noted cancel, it is over
 //	           over
 //
-// A run that is retried waits again, as if its node had returned it.
+// A run that is retried waits again, as if its node had returned it. One that bypasses the queue is added as assigned.
 //
 // A run passes through these functions. The Manager, the reserver and the consumer are in internal/job/runs/manager.
 //
@@ -25,7 +25,7 @@
 //	reserver.run, consumer.exchange  reserve a worker on a node, and then ask for a run
 //	take, assign                     choose the next run of the subqueue, and assign it to that node
 //	consumer.startAssigned           notes the run on disk, gives its pool the deadlines, and does the job
-//	consumer.addEnd, applyReports    commit the end in the node's next exchange, which can bring the next run
+//	consumer.addEnd, applyFacts      commit the end in the node's next exchange, which can bring the next run
 //	readerTable.wake                 gives a waiting client the end; Manager.stateForClient does that on the node
 //
 // Only its node or that node's successor returns an assigned run, and only if the work has not begun. So no attempt
@@ -38,7 +38,8 @@
 //
 // # Rules
 //
-// The name of each rule's test has its number. Package order has the rules of priorities, groups and batches.
+// The name of each rule's test has its number. Package order has the rules of priorities, groups and batches, and package
+// internal/run those by which a run is stored (W1 to W12).
 //
 //	Q1  A start is answered only when its whole request is committed. No limit
 //	    removes it: when the queue is full, the start is refused. An id or a key starts
@@ -163,7 +164,8 @@
 // maintenance.go the periodic work.
 //
 // queueState, in state.go, moves runs through their lives. add.go accepts them, wake.go makes them due, exchange.go
-// gives them to nodes, and attempt.go handles what nodes report. end.go and tree_requests.go cancel them.
+// gives them to nodes, facts.go applies what nodes report, and attempt.go ends attempts. direct.go has the runs that
+// bypass the queue. end.go and tree_requests.go cancel runs, and stored_cancels.go reads earlier forms of cancels.
 // hold_begin.go puts them on hold, and hold.go releases them. status*.go and why.go describe the queue.
 // names.go checks the names that machines use.
 // adds.go splits a message with several starts. chain.go finds the steps of a chain.
@@ -188,13 +190,14 @@
 //	treeTable        tree.go        the ancestors of new runs; link.go stores which runs trees and batches share
 //	markerTable      marker.go      the cancels that forbid new runs
 //	assignmentTable  assignment.go  the runs that nodes have, and their cancels
+//	contactTable     contacts.go    when nodes with runs were last heard, and which are silent
 //	lossMonitor      loss.go        leases, and the checkpoints of the failure detector
 //	retryTable       retry.go       what the next attempt of a run needs; requeue.go has snoozes and drains
 //	scheduleTable    schedule*.go   schedules, their ticks, and the pools that declare them
 //	bulkTable        bulk.go        changes of more runs than fit into a round
 //	prefetchCache    prefetch.go    the runs that nodes will take next
 //	timeline         timeline.go    which commits the store has, and its latest hold
-//	witnessTable     witnesses.go   which nodes have shown their positions
+//	witnessTable     witnesses.go   which nodes have shown their positions, and their sessions
 //
 // [Start] starts one goroutine, for which [Dispatcher.Close] waits.
 package dispatch

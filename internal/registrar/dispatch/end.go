@@ -132,7 +132,8 @@ func (s *queueState) cancelOne(e *store.Entry, c *queue.Cancel) bool {
 		step = queue.CancelVersionStep
 	}
 	canceled := revise(e, step)
-	if canceled.Cancel = a.cancel; canceled.Version() > e.Version() {
+	canceled.Cancel = a.cancel
+	if canceled.Version() > e.Version() {
 		s.round.write(canceled)
 	}
 	return false

@@ -30,7 +30,7 @@ func TestRelease_Q7SkipsRunsThatStartedSinceTheBackupOrAreCanceled(t *testing.T)
 		restore := w.backup()
 		started := w.report(w.takesWith(a, nil), journal.RunRunning)
 		restore()
-		w.put(started)
+		w.tells(started)
 		if got := w.round(queue.Release{Actor: "farm"}, cancels(ids[1]))[0].Count; got != 1 {
 			w.Errorf("it releases %d runs, want 1", got)
 		}

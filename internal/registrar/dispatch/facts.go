@@ -99,13 +99,15 @@ func (s *queueState) applyState(node identity.NodeID, record *journal.RunRecord,
 		return
 	}
 	fact := s.entryOf(node, record)
+	if fact == nil {
+		return
+	}
 	switch {
-	case fact == nil:
 	case r.IsOver():
 		s.endAttempt(fact)
 	case stored != nil && (stored.IsVerdict() || hasLostAttempt(stored, r)):
 		answer.Cancels = append(answer.Cancels, queue.Cancel{ID: identity.New(), Run: r.ID, Reason: store.VerdictCancel})
-	case a.isAttempt(node, r):
+	case a.isAttempt(node, r) && !a.isLost():
 		fact.Cancel = a.cancel
 		if merged := store.Merge(stored, fact); merged != stored {
 			s.round.write(merged)

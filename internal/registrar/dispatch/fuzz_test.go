@@ -68,6 +68,8 @@ func sampleRequests() []queue.Request {
 	failed := assigned
 	failed.State = journal.RunFailed
 	failed.Moves += queue.ReportVersionStep
+	running := failed
+	running.State = journal.RunRunning
 	schedule := putsSchedule("s", "replace")
 	return []queue.Request{
 		start(withID(fuzzNew), inGroup, inBatch(fuzzBatch), withKey(2, 2)),
@@ -78,7 +80,10 @@ func sampleRequests() []queue.Request {
 		cancels(fuzzWaiting),
 		cancelsAll(fuzzBatch, "alice"),
 		cancelsTree(fuzzAssigned),
-		claims(1, fuzzNew),
+		start(withID(fuzzNew), withKey(1, 1), looksUp),
+		start(withID(fuzzNew), withKey(2, 2), inBatch(fuzzBatch), under(fuzzAssigned), atNode(fuzzActor)),
+		&queue.Exchange{Node: fuzzActor.Node, States: []journal.RunRecord{{Run: running}}, Seen: new(queue.Position)},
+		lacks(assigned),
 		schedule,
 		onSchedule(queue.RunSchedule),
 		onSchedule(queue.RemoveSchedule),
@@ -93,8 +98,8 @@ func sampleRequests() []queue.Request {
 		&queue.BatchChange{ID: fuzzBatch, Limit: new(1), Paused: new(true)},
 		queue.Release{Batch: fuzzBatch},
 		&queue.Size{Batch: fuzzBatch, Owner: "alice", Jobs: 3},
-		queue.Join{Run: &start(withID(fuzzNew), under(fuzzAssigned)).Record.Run},
-		&queue.Loss{Node: fuzzActor.Node.UUID, Runs: ids, How: "has ended"},
+		shares(fuzzAssigned, fuzzWaiting),
+		&queue.Loss{Node: fuzzActor.Node.UUID, How: "has ended"},
 		&queue.Gone{Node: fuzzActor.Node},
 		queue.Waiters{{Run: fuzzWaiting, Subqueue: queue.Subqueue{Actor: "farm", Owner: "alice"}, Batch: fuzzBatch, Wanted: "job"}},
 		queue.Forecast(ids),
@@ -110,7 +115,7 @@ func (w *world) deliver(messages ...[]byte) {
 	in := &inbox{calls: make(chan *call, len(messages))}
 	d.inbox.Store(in)
 	for _, data := range messages {
-		d.receive(queue.Subject(d.cfg.Realm, identity.UUID{}), "reply", data)
+		d.receive(queue.Subject(d.cfg.Realm, fuzzActor.Node.UUID), "reply", data)
 	}
 	if len(in.calls) > 0 {
 		w.step(in.gather(<-in.calls), false)

@@ -138,6 +138,9 @@ func (kt *keyTable) markKeyTaken(r *journal.RunRecord) {
 	}
 }
 
+// free records that the withdrawn run r has given up its key. So a start in the same round can take it.
+func (kt *keyTable) free(r *journal.RunRecord) { delete(kt.holders, r.Key) }
+
 // hasRoomFor reports whether the store can take the key of a new run. A key that is claimed already needs no more room.
 func (kt *keyTable) hasRoomFor(r *journal.RunRecord) bool {
 	return r.Key == journal.Hash{} || kt.holders[r.Key] != nil || kt.admitsKey[r.Run.By]

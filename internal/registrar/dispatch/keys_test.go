@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -10,9 +11,15 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
-func claims(key byte, run identity.UUID) queue.ClaimKey {
-	return queue.ClaimKey{Claim: &journal.Claim{Key: journal.Hash{key}, Request: journal.Hash{1}, Run: run, Owner: "alice", Attempt: identity.New()}}
+// claims stores a claim of a key for a run that has no record, as earlier releases have done.
+func (w *world) claims(key byte, run identity.UUID) *journal.Claim {
+	c := &journal.Claim{Key: journal.Hash{key}, Request: journal.Hash{1}, Run: run, Owner: "alice", Attempt: identity.New()}
+	w.put(&store.Entry{Claim: c})
+	return c
 }
+
+// looksUp makes the start only ask for the run of an earlier one.
+func looksUp(a *queue.Add) { a.Way = queue.Lookup }
 
 func TestKey_Q1_isStoredWithItsRunOrNotAtAll(t *testing.T) {
 	inWorld(t, func(w *world) {
@@ -38,27 +45,30 @@ func TestKey_Q1_isStoredWithItsRunOrNotAtAll(t *testing.T) {
 
 func TestKey_Q1_goesToTheFirstOfARound(t *testing.T) {
 	inWorld(t, func(w *world) {
-		got := w.round(start(withKey(1, 1)), start(withKey(1, 1)), claims(1, identity.New()))
+		a := w.join("a", "job")
+		got := w.round(start(withKey(1, 1)), start(withKey(1, 1)), start(withKey(1, 1), atNode(a)))
 		id := got[0].Run.ID
-		if got[1].Run.ID != id || got[2].Holder == nil || got[2].Holder.Run != id || !got[2].Holder.Started {
+		if got[1].Run.ID != id || got[2].Refusal != queue.Repeated {
 			w.Errorf("after a start, others get %+v and %+v", got[1], got[2])
 		}
-		got = w.round(claims(2, identity.New()), claims(2, identity.New()), start(withKey(2, 1)))
-		if got[0].Holder != nil || got[1].Holder == nil || got[2].Refusal != queue.KeyClaimed {
-			w.Errorf("after a claim, the answers are %+v, %+v and %+v", got[0], got[1], got[2])
+		got = w.round(start(withKey(2, 1), atNode(a)), start(withKey(2, 1), atNode(a)), start(withKey(2, 1)))
+		if got[0].Run == nil || got[1].Refusal != queue.Repeated || got[2].Refusal != queue.Starting {
+			w.Errorf("after a start at a node, the answers are %+v, %+v and %+v", got[0], got[1], got[2])
 		}
-		w.takes(w.join("a"), id)
+		w.takes(a, id)
 	})
 }
 
 func TestKey_Q1_anInterruptedStartIsCompletedWithItsID(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := identity.New()
-		w.ask(claims(1, id))
+		w.claims(1, id)
 		w.newTerm()
-		holder := w.expect(queue.KeyClaimed, start(withKey(1, 1))).Holder
-		w.expect(queue.KeyReused, start(withKey(1, 2), withID(holder.Run)))
-		w.add(withKey(1, 1), withID(holder.Run))
+		if why := w.expect(queue.KeyClaimed, start(withKey(1, 1))).Why; !strings.Contains(why, id.String()) {
+			w.Errorf("the refusal %q does not name the run", why)
+		}
+		w.expect(queue.KeyReused, start(withKey(1, 2), withID(id)))
+		w.add(withKey(1, 1), withID(id))
 		w.add(withKey(1, 1), withID(id)) // The first start was only slow.
 		w.takes(w.join("a"), id)
 	})
@@ -66,13 +76,14 @@ func TestKey_Q1_anInterruptedStartIsCompletedWithItsID(t *testing.T) {
 
 func TestKey_needsRoomOnlyIfItIsNew(t *testing.T) {
 	inWorld(t, func(w *world) {
-		claim := claims(1, identity.New())
-		w.ask(claim)
+		a, claim := w.join("a", "job"), w.claims(1, identity.New())
+		direct := start(withKey(3, 1), atNode(a))
+		w.expect(0, direct)
 		w.noMoreKeys = true
-		w.expect(queue.NoRoomForKey, claims(2, identity.New()))
+		w.expect(queue.NoRoomForKey, start(withKey(2, 1), atNode(a)))
 		w.expect(queue.NoRoomForKey, start(withKey(2, 1)))
-		w.expect(0, claim)
-		w.add(withKey(1, 1), withID(claim.Claim.Run))
+		w.expect(0, direct)
+		w.add(withKey(1, 1), withID(claim.Run))
 		w.add(withKey(1, 1))
 		w.add()
 	})
@@ -81,12 +92,10 @@ func TestKey_needsRoomOnlyIfItIsNew(t *testing.T) {
 func TestClaim_holdsUntilItsOwnRelease(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := identity.New()
-		first, second := claims(1, id), claims(1, id)
-		w.round(first, second)
-		w.put(&store.Entry{Claim: first.Claim, Released: true})
+		first, second := w.claims(1, id), w.claims(1, id)
+		w.put(&store.Entry{Claim: first, Released: true})
 		w.expect(queue.KeyClaimed, start(withKey(1, 1)))
-		w.put(&store.Entry{Claim: second.Claim, Released: true})
-		w.expect(queue.Invalid, second)
+		w.put(&store.Entry{Claim: second, Released: true})
 		w.add(withKey(1, 1))
 	})
 }
@@ -104,26 +113,13 @@ func TestID_Q1_repeatsOnlyTheSameRequest(t *testing.T) {
 	})
 }
 
-func TestClaim_Q1_letsOneNodeBeginTheRun(t *testing.T) {
+func TestClaim_Q1_thatHasLetANodeBeginAllowsNoOtherStart(t *testing.T) {
 	inWorld(t, func(w *world) {
-		keeps := func(key byte, run identity.UUID) queue.ClaimKey {
-			r := claims(key, run)
-			r.Claim.Keeps, r.Claim.Node = true, identity.NodeID{Name: "b", UUID: identity.New()}
-			return r
-		}
-		id := identity.New()
-		first, second := keeps(1, id), keeps(1, id)
-		if got := w.round(first, second, first); got[0].Holder != nil || got[1].Holder == nil || got[2].Holder != nil {
-			w.Errorf("two claims for one id, and a repeat, get %+v", got)
-		}
-		w.ask(start(withKey(1, 1), withID(id), func(a *queue.Add) { a.Abandoned = second.Claim.Attempt }))
+		a, id := w.join("a", "job"), identity.New()
+		w.claims(1, id).Keeps = true
 		w.expect(queue.KeyClaimed, start(withKey(1, 1), withID(id)))
-		w.ask(start(withKey(1, 1), withID(id), func(a *queue.Add) { a.Abandoned = first.Claim.Attempt }))
-		if run := w.expect(0, start(withKey(1, 1))).Run; run.ID != id || run.Node != first.Claim.Node {
-			w.Errorf("the abandoned run is %+v, want it on the node of its claim", run)
-		}
-		w.expect(queue.IDReused, keeps(2, id))
-		w.takes(w.join("a", "job"))
+		w.expect(queue.KeyClaimed, start(withKey(1, 1), withID(id), atNode(a)))
+		w.takes(a)
 	})
 }
 
@@ -133,9 +129,7 @@ func TestID_ofAnOpenBatchIsRefused(t *testing.T) {
 		w.expect(queue.IDReused, start(withID(batch), inBatch(batch)))
 		run := w.add(inBatch(batch))
 		w.expect(queue.IDReused, start(withID(batch), by("bob")))
-		claim := claims(1, batch)
-		claim.Claim.Keeps = true
-		w.expect(queue.IDReused, claim)
+		w.expect(queue.IDReused, start(withID(batch), atNode(fuzzActor)))
 		w.ask(cancels(run))
 		if w.queueState.order.HasBatch(batch) {
 			w.Error("a batch without runs takes memory")
@@ -149,7 +143,7 @@ func TestKey_startsOfOneRoundShareTheirReads(t *testing.T) {
 		if w.keyReads != 0 {
 			w.Fatalf("a start without a key takes %d reads of keys", w.keyReads)
 		}
-		w.round(start(withKey(1, 1)), start(withKey(2, 1)), claims(3, identity.New()))
+		w.round(start(withKey(1, 1)), start(withKey(2, 1)), start(withKey(3, 1), atNode(fuzzActor)))
 		if w.keyReads != 2 {
 			w.Errorf("three keys take %d reads, want one for their holders and one for their owner's room", w.keyReads)
 		}

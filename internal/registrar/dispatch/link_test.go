@@ -16,7 +16,7 @@ func withText(text string) option { return func(a *queue.Add) { a.Record.Run.Uni
 
 // shares returns the request by which a job of root says that it has got the existing run.
 func shares(root, run identity.UUID) queue.Request {
-	return queue.Join{Run: &journal.Run{ID: run, By: "alice", State: journal.RunRunning, Parent: root}}
+	return &queue.Share{Run: run, By: "alice", Callers: journal.Lineage("").With(root)}
 }
 
 // linksOf returns the stored links of a tree of alice.
@@ -106,7 +106,7 @@ func TestLink_Q22OfABatchLeavesOutItsOwnRunsAndTheAskingJob(t *testing.T) {
 func TestLink_Q22OfABatchIsStoredForAKeyThatAGatewayHasAnswered(t *testing.T) {
 	inWorld(t, func(w *world) {
 		run, batch := w.add(), identity.New()
-		w.ask(queue.Join{Run: &journal.Run{ID: run, By: "alice", State: journal.RunQueued, Batch: batch}})
+		w.ask(&queue.Share{Run: run, By: "alice", Batch: batch})
 		if got := w.linksOf(queue.SizeID(batch, "alice")); !slices.Equal(got, []identity.UUID{run}) {
 			w.Errorf("the batch shares %v, want %v", got, run)
 		}
@@ -118,8 +118,7 @@ func TestLink_Q22OfABatchLeavesOutRunsThatHaveEnded(t *testing.T) {
 		id, batch := identity.New(), identity.New()
 		w.ask(cancels(w.add(withID(id))))
 		w.add(withID(id), inBatch(batch))
-		w.ask(queue.Join{Run: &journal.Run{ID: id, By: "alice", State: journal.RunQueued, Batch: batch}})
-		w.ask(queue.Join{Run: &journal.Run{ID: identity.New(), By: "alice", State: journal.RunOK, Batch: batch}})
+		w.ask(&queue.Share{Run: id, By: "alice", Batch: batch})
 		if got := w.linksOf(queue.SizeID(batch, "alice")); len(got) > 0 {
 			w.Errorf("the batch shares %v", got)
 		}

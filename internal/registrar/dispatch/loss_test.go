@@ -41,8 +41,15 @@ func (w *world) live(d time.Duration) {
 	}
 }
 
-func (w *world) silence(a identity.ActorID, open ...*store.Entry) {
-	w.queueState.applyNodeReport(NodeReport{Silent: []identity.UUID{a.Node.UUID}, Open: open})
+// silence makes the node of a, and no other, silent at once.
+func (w *world) silence(a identity.ActorID) {
+	s := w.queueState
+	w.silent = a.Node
+	delete(s.contacts, a.Node)
+	w.hearNodes()
+	s.round.begin(time.Now())
+	s.detector.Advance(time.Now())
+	s.checkNodes()
 }
 
 // losesAfter checks that a run outlasts d and the margin, and is lost a second later.
@@ -119,8 +126,8 @@ func TestLease_Q11OfManyNodesShareTheirRounds(t *testing.T) {
 		}
 		w.newTerm()
 		w.round(renewals...)
-		if w.reads != 1 {
-			w.Errorf("the renewals take %d reads, want 1", w.reads)
+		if w.reads != 0 {
+			w.Errorf("the renewals take %d reads, want none", w.reads)
 		}
 		w.losesAfter(time.Second, ids[0])
 		w.is(journal.RunLost, ids...)
@@ -150,11 +157,11 @@ func TestTimeout_Q11AllowsForALateBegin(t *testing.T) {
 func TestTimeout_Q11OfARunThatWasNotQueuedOutlastsTheTerm(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
-		run := journal.Run{ID: identity.New(), Node: a.Node, State: journal.RunRunning, KilledAfter: 10 * time.Minute}
+		run := w.addsAt(a)
+		run.KilledAfter = 10 * time.Minute
 		run.Begun = time.Now().AddDate(-1, 0, 0) // The clock of its node is wrong.
-		e := &store.Entry{Record: &journal.RunRecord{Run: run}, Source: store.FromReport}
-		w.put(e)
-		w.silence(a, e)
+		w.tells(w.report(run, journal.RunRunning))
+		w.silence(a)
 		w.live(8 * time.Minute)
 		w.newTerm()
 		w.silence(a)
@@ -168,8 +175,8 @@ func TestLease_Q11EndsARunThatWasQueuedAfterTheBackup(t *testing.T) {
 		running := w.report(w.takesWith(a, withShim), journal.RunRunning)
 		delete(w.entries, id)
 		w.newTerm()
-		w.put(running)
-		w.silence(a, running)
+		w.tells(running)
+		w.silence(a)
 		w.losesAfter(time.Minute, id)
 	})
 }
@@ -202,7 +209,7 @@ func TestBatch_Q12GoesOnBesideAnUnknownRun(t *testing.T) {
 		}
 		w.live(time.Second)
 		w.ask(w.ends(w.takes(b, second)[0], journal.RunOK))
-		w.queueState.applyNodeReport(NodeReport{})
+		w.silence(identity.ActorID{})
 		w.live(time.Second)
 		w.takes(b) // With its node back, the first run counts again.
 		w.silence(a)
@@ -268,7 +275,7 @@ func TestTimeout_Q11CountsOnlyTheCurrentAttemptInANewTerm(t *testing.T) {
 		begin := func(actor identity.ActorID) journal.Run {
 			r := w.takesWith(actor, withShim)
 			r.Begun = time.Now()
-			w.put(w.report(r, journal.RunRunning))
+			w.tells(w.report(r, journal.RunRunning))
 			return r
 		}
 		first := begin(a)
@@ -306,16 +313,12 @@ func TestConfirm_Q15RefusesTheLateBeginOfACanceledRun(t *testing.T) {
 	})
 }
 
-// reportsAtTheVerdict stores e after the dispatcher has found the lease of its run expired, and just before the verdict.
+// reportsAtTheVerdict sends e just before the maintenance that would find the lease of its run expired.
 func (w *world) reportsAtTheVerdict(e *store.Entry) {
 	w.live(e.Record.Run.LostAfter + detector.Margin)
-	w.onGet = func(_ []identity.UUID, whole bool) {
-		if whole {
-			w.put(e)
-		}
-	}
-	w.live(time.Second)
-	w.onGet = nil
+	time.Sleep(time.Second)
+	w.tells(e)
+	w.pass(0)
 }
 
 func TestVerdict_Q11SparesARunWhoseBeginHasJustArrived(t *testing.T) {
@@ -388,7 +391,7 @@ func TestVerdict_Q11StopsWhenItsCommitIsFull(t *testing.T) {
 	})
 }
 
-// The first report of a run that was not queued may still be on its way to the store.
+// The store may have gone back to before the run, whose node has yet to say that it has it.
 func TestRenew_Q11LetsAnUnknownRunGoOn(t *testing.T) {
 	inWorld(t, func(w *world) {
 		run := journal.Run{ID: identity.New(), Node: w.join("a", "job").Node}

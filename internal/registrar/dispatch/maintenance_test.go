@@ -6,15 +6,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-func TestChores_readAssignedRunsOnceASecond(t *testing.T) {
+func TestChores_W4_readNoAssignedRun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.begins(w.join("a", "job"), w.add())
+		w.newTerm()
 		w.reads = 0
-		for range maintainEvery / offerEvery {
-			w.pass(offerEvery)
-		}
-		if w.reads != 1 {
-			w.Errorf("one second takes %d reads, want 1", w.reads)
+		w.live(2 * AskEvery)
+		if w.reads != 0 {
+			w.Errorf("the maintenance takes %d reads, want none", w.reads)
 		}
 	})
 }
@@ -27,7 +26,7 @@ func TestChores_Q7FreeTheRoomOfAHeldRunThatEndedSinceTheBackup(t *testing.T) {
 		restore := w.backup()
 		end := w.report(w.takes(w.join("a", "job"), id)[0], journal.RunOK)
 		restore()
-		w.put(end)
+		w.tells(end)
 		w.pass(expireEvery)
 		if got := w.status(); got.Bytes != want || got.Queues[0].Held != 1 {
 			w.Errorf("the status is %+v, want one held run of %d bytes", got, want)

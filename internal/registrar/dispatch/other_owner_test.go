@@ -14,9 +14,7 @@ func TestOtherOwner_cannotTakeTheIDOfAFailedCall(t *testing.T) {
 		call := identity.New()
 		w.put(store.CallEntry(&journal.RunRecord{Run: journal.Run{ID: call, By: "alice/web", State: journal.RunFailed}}))
 		w.expect(queue.IDReused, start(withID(call), by("bob")))
-		claim := claims(1, call)
-		claim.Claim.Keeps, claim.Claim.Owner = true, "bob"
-		w.expect(queue.IDReused, claim)
+		w.expect(queue.IDReused, start(withID(call), by("bob"), atNode(fuzzActor)))
 		w.add(withID(call))
 	})
 }

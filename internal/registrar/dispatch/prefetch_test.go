@@ -73,17 +73,20 @@ func TestAhead_Q3_hasNoRunThatHasChanged(t *testing.T) {
 	})
 }
 
-func TestAhead_Q2_hasNoRunThatANodeMayReport(t *testing.T) {
+func TestAhead_Q2_dropsARunThatANodeReports(t *testing.T) {
 	inWorld(t, func(w *world) {
-		a, ids := w.join("a", "job"), w.addMany(6)
-		last := w.takes(a, ids...)
-		for _, r := range last {
-			w.ask(returns(r))
+		a := w.join("a", "job")
+		ids := []identity.UUID{w.add(), w.add()}
+		if _, isKept := w.queueState.round.ahead.entries[ids[0]]; !isKept {
+			w.Fatal("the next run is not kept")
 		}
-		w.finishes(a, ids[0])
-		if n := len(w.queueState.round.ahead.entries); n > 0 {
-			t.Errorf("it keeps %d runs that a node has had", n)
+		run := *w.run(ids[0]) // The store has gone back to before its assignment.
+		run.Node, run.Moves = a.Node, 1
+		w.ask(w.ends(run, journal.RunOK))
+		if got := w.ask(cancels(run.ID)).Run; got.State != journal.RunOK {
+			w.Errorf("the run is %s", got.Verdict())
 		}
+		w.takes(a, ids[1])
 	})
 }
 

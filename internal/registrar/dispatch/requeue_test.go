@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -20,7 +19,7 @@ func (w *world) snoozing(a identity.ActorID) *queue.Exchange {
 		w.Fatalf("the node gets %d runs, want one", len(assigned))
 	}
 	run := assigned[0].Run
-	w.put(w.report(run, journal.RunRunning))
+	w.tells(w.report(run, journal.RunRunning))
 	w.pass(maintainEvery)
 	run.Attempt, run.Reason = max(run.Attempt, 1), queue.SnoozeFailure
 	run.Retries = max(run.Retries, run.Attempt)
@@ -95,9 +94,7 @@ func TestSnooze_Q30LosesAgainstACancel(t *testing.T) {
 				w.ask(queue.CancelRuns{Cancel: &queue.Cancel{ID: c.ID, Owner: "alice", By: omar}})
 			},
 			"that is kept for its node": func(x *queue.Exchange, c *queue.Cancel) {
-				w.cfg.KeptCancels = func(context.Context, identity.UUID) ([]journal.KeptCancel, error) {
-					return []journal.KeptCancel{c.KeptFor(x.Node)}, nil
-				}
+				w.keeps(c, x.Node)
 			},
 		} {
 			id := w.add()
@@ -145,7 +142,7 @@ func TestDrain_Q30RequeuesOnlyOnRequest(t *testing.T) {
 			id, take := w.add(withPlan(queue.Plan{Extras: c.extras})), wants(a, 1)
 			take.Wants[0].Defaults = map[string]runopt.Policy{"job": {RequeueOnDrain: c.isDeclared}}
 			run := w.ask(take).Assigned[0].Run
-			w.put(w.report(run, journal.RunRunning))
+			w.tells(w.report(run, journal.RunRunning))
 			if c.isCanceled {
 				w.ask(cancels(id))
 			}
@@ -209,22 +206,13 @@ func TestSnooze_failsIfItsNodeForbidsAnotherAttempt(t *testing.T) {
 	})
 }
 
-func TestSnooze_Q30ReadsTheKeptCancelsThatOtherEndsDoNotNeed(t *testing.T) {
+func TestSnooze_Q30OfALargeRequestLosesAgainstAKeptCancel(t *testing.T) {
 	inWorld(t, func(w *world) {
-		var kept []journal.KeptCancel
-		a, reads := w.join("a", "job"), 0
-		w.cfg.KeptCancels = func(context.Context, identity.UUID) ([]journal.KeptCancel, error) {
-			reads++
-			return kept, nil
-		}
-		w.finishes(a, w.add())
-		if reads > 0 {
-			w.Errorf("a success takes %d reads of cancels, want none", reads)
-		}
+		a := w.join("a", "job")
 		c := &queue.Cancel{ID: identity.New(), Run: w.add(w.withPart)}
 		x := w.snoozing(a)
 		x.Requeues = nil // The queue has kept the large request itself.
-		kept = append(kept, c.KeptFor(x.Node))
+		w.keeps(c, x.Node)
 		w.ask(x)
 		w.is(journal.RunCanceled, c.Run)
 	})

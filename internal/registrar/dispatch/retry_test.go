@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"testing"
@@ -22,7 +21,7 @@ func retries(n int, on runopt.RetryOn) option { return withPlan(queue.Plan{Retri
 func (w *world) begins(a identity.ActorID, id identity.UUID) journal.Run {
 	w.Helper()
 	run := w.takes(a, id)[0]
-	w.put(w.report(run, journal.RunRunning))
+	w.tells(w.report(run, journal.RunRunning))
 	w.pass(maintainEvery)
 	return run
 }
@@ -241,7 +240,7 @@ func TestRetry_keepsItsRoomInTheQueue(t *testing.T) {
 
 // loses says that the node of r has ended.
 func loses(r journal.Run) queue.Request {
-	return &queue.Loss{Node: r.Node.UUID, Runs: []identity.UUID{r.ID}, How: "has ended"}
+	return &queue.Loss{Node: r.Node.UUID, How: "has ended"}
 }
 
 // Such a run may have succeeded since the backup.
@@ -255,7 +254,7 @@ func TestRetry_Q14SkipsARunThatIsLostOnlyByABackup(t *testing.T) {
 			inWorld(t, func(w *world) {
 				w.add(retries(1, runopt.OnLost), withLease)
 				run := w.takesWith(w.join("a", "job"), withShim)
-				w.put(w.report(run, journal.RunRunning))
+				w.tells(w.report(run, journal.RunRunning))
 				w.pass(maintainEvery)
 				restore := w.backup()
 				lose(w, run)
@@ -305,9 +304,7 @@ func TestRetry_Q15NeverFollowsACancelThatIsKeptForItsNode(t *testing.T) {
 				options := []option{isWork, retries(1, 0)}[:1+n]
 				run := w.begins(a, w.add(options...))
 				c := &queue.Cancel{ID: identity.New(), Run: run.ID, By: omar}
-				w.cfg.KeptCancels = func(context.Context, identity.UUID) ([]journal.KeptCancel, error) {
-					return []journal.KeptCancel{c.KeptFor(run.Node)}, nil
-				}
+				w.keeps(c, run.Node)
 				w.ask(end(run))
 				if r := w.run(run.ID); !r.IsOver() || r.Canceller != omar || r.Drained {
 					w.Fatalf("after a %s with %d retries, the run is %s", how, n, r.Verdict())

@@ -72,7 +72,7 @@ func TestExchange_Q3_aReturnCountsOnlyForThePresentAssignment(t *testing.T) {
 		w.leave(a)
 		w.pass(time.Hour)
 		w.takes(b)
-		w.put(w.report(second, journal.RunLost))
+		w.tells(w.report(second, journal.RunLost))
 		w.round(returns(second))
 		w.takes(b)
 	})
@@ -85,7 +85,7 @@ func TestExchange_Q3_aNodeLearnsOfTheRunsOfALostAnswer(t *testing.T) {
 		w.fails = afterWrite
 		w.ask(wants(a, 1))
 		w.pass(maintainEvery)
-		told := w.notice(a).Unbegun
+		told := w.notice(a).Expected
 		asked := w.ask(&queue.Exchange{Node: a.Node, IsUnsure: true}).Unbegun
 		if len(told) != 1 || len(asked) != 1 || told[0] != asked[0] {
 			w.Fatalf("the notice has %v, and the answer %v; want the run in both", told, asked)
@@ -118,7 +118,7 @@ func TestCancel_Q5_holdsForARunThatItsNodeReturns(t *testing.T) {
 		w.is(journal.RunQueued, run.ID)
 		w.newTerm()
 		w.pass(maintainEvery)
-		if n := w.notice(a); len(n.Cancels) != 1 || n.Unbegun[0].Version != run.Moves {
+		if n := w.notice(a); len(n.Cancels) != 1 || n.Expected[0].Version != run.Moves {
 			w.Errorf("the node is told %+v, want the cancel and the assignment", n)
 		}
 		w.ask(returns(run))
@@ -194,6 +194,7 @@ func TestExchange_tellsNoEndThatTheStoreIgnores(t *testing.T) {
 		lost := w.report(run, journal.RunLost)
 		lost.Source = store.Declared
 		w.put(lost)
+		w.newTerm()
 		w.is(w.round(w.ends(run, journal.RunOK), cancels(run.ID))[1].Run.State, run.ID)
 	})
 }
@@ -211,6 +212,7 @@ func TestGroup_Q8_waitsForTheRunThatItReplaces(t *testing.T) {
 		w.notice(a)
 		w.newTerm()
 		w.takes(a)
+		w.pass(0)
 		if got := w.notice(a).Cancels; len(got) != 1 || got[0].Run != run.ID || !got[0].Replaces {
 			w.Errorf("the node gets the cancels %+v, want that of its run", got)
 		}
@@ -229,7 +231,7 @@ func TestRequest_Q9_isRemovedWhenItsRunBeginsOrEnds(t *testing.T) {
 		w.newTerm()
 		w.pass(2 * keepLoose)
 		w.hasParts(3)
-		w.put(w.report(runs[0], journal.RunRunning))
+		w.tells(w.report(runs[0], journal.RunRunning))
 		w.pass(maintainEvery)
 		w.hasParts(3) // Its job may yet snooze.
 		if got := w.entries[runs[0].ID].Waiting; got != nil {

@@ -138,8 +138,7 @@ func (s *queueState) load(ctx context.Context) error {
 // readOpen yields all unfinished runs and the rest of the queue's stored state. Large requests are stored in separate
 // parts; readOpen also tells the part table which are in use, so that only orphaned ones expire.
 func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) error {
-	// Parts are used by waiting runs, by the copies of assigned runs that are kept for retries, and by runs that are
-	// not committed yet.
+	// Parts are used by waiting runs, and by the copies of assigned runs that are kept for retries.
 	var used []identity.UUID
 	use := func(w *queue.Waiting) {
 		if w != nil {
@@ -152,9 +151,6 @@ func (s *queueState) readOpen(ctx context.Context, yield func(*store.Entry)) err
 	})
 	for _, t := range s.retries.all() {
 		use(t.request())
-	}
-	for _, e := range s.round.writes {
-		use(e.Waiting)
 	}
 	s.parts.attach(used)
 	s.conversions.attachParts()

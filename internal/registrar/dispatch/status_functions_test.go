@@ -68,7 +68,7 @@ func TestFunctions_haveTheirOwnDepthAndAge(t *testing.T) {
 		w.counts("farm", queue.FunctionQueue{Function: "job", Waiting: 2, Ready: 2, Oldest: identity.Born(first), OldestReady: identity.Born(first)})
 		w.counts("farm", queue.FunctionQueue{Function: "mail", Waiting: 2, Ready: 1, Later: 1, Oldest: identity.Born(mail), OldestReady: identity.Born(mail)})
 		for _, r := range w.takes(a, first, second) {
-			w.put(w.report(r, journal.RunRunning))
+			w.tells(w.report(r, journal.RunRunning))
 		}
 		w.counts("farm", queue.FunctionQueue{Function: "job", Running: 2})
 		w.newTerm()

@@ -55,22 +55,23 @@ func TestTree_Q18IsCanceledThroughEndedParentsCallsAndTerms(t *testing.T) {
 			w.Errorf("the node gets the cancels %+v, want that of %v", got, working.ID)
 		}
 		w.expect(queue.Stopped, start(under(working.ID)))
-		w.expect(queue.Stopped, queue.Join{Run: &start(under(working.ID)).Record.Run})
+		w.expect(queue.Stopped, start(under(working.ID), atNode(a)))
 		w.add(under(top.ID))
 	})
 }
 
 func TestTree_Q18HasRunsWithoutTheQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
-		call := identity.New()
-		run := w.begins(w.join("a", "job"), w.add(under(call)))
+		a, call := w.join("a", "job"), identity.New()
+		run := w.begins(a, w.add(under(call)))
 		w.newTerm()
-		w.add(under(w.ask(queue.Join{Run: &start(under(run.ID)).Record.Run}).Run.ID))
+		direct := w.addsAt(a, under(run.ID))
+		w.add(under(direct.ID))
 		for _, want := range []int{3, 2} { // The second run never starts.
-			w.pass(joinWithin - time.Second)
 			if got := w.ask(&queue.Tree{Root: call, By: "alice"}).Tree.Descendants; got != want {
 				w.Errorf("the tree has %d open runs, want %d", got, want)
 			}
+			w.ask(returns(direct))
 		}
 	})
 }
@@ -115,15 +116,12 @@ func TestCancel_Q18RefusesTheSuccessorsOfTheQueuedCallsOfABatch(t *testing.T) {
 
 func TestTree_Q18IsNotHiddenByARunWithTheIDOfItsJob(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.join("a", "job")
-		call := identity.New()
+		a, call := w.join("a", "job"), identity.New()
 		child := w.add(under(call))
-		withID, claim := func(a *queue.Add) { a.Record.Run.ID = call }, claims(1, call)
-		claim.Claim.Keeps = true
-		w.expect(queue.IDReused, start(by("bob"), withID))
-		w.expect(queue.IDReused, claim)
+		w.expect(queue.IDReused, start(by("bob"), withID(call)))
+		w.expect(queue.IDReused, start(withID(call), atNode(a)))
 		w.ask(cancels(child))
-		w.add(by("bob"), withID)
+		w.add(by("bob"), withID(call))
 	})
 }
 
@@ -161,7 +159,7 @@ func TestTree_Q18DropsALineageWithARunOfAnotherOwnerOrTheRunItself(t *testing.T)
 			"a foreign parent":            start(under(foreign)),
 			"a call of a foreign run":     start(under(foreign, identity.New())),
 			"a foreign run above its own": start(under(foreign, own)),
-			"a start without the queue":   queue.Join{Run: &start(under(foreign)).Record.Run},
+			"a start without the queue":   start(under(foreign), atNode(fuzzActor)),
 			"itself":                      start(withID(self), under(own, self)),
 		} {
 			if got := w.expect(0, r).Run; got.Parent != (identity.UUID{}) || got.Ancestors != "" {

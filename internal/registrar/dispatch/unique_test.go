@@ -114,11 +114,11 @@ func TestUnique_Q17GivesNoCanceledRun(t *testing.T) {
 					old := w.add(unique, inBatch(batch), inGroup, under(w.succeeds(w.add())))
 					run := w.takes(w.node, old)[0]
 					if when == "working" {
-						w.put(w.report(run, journal.RunRunning))
+						w.tells(w.report(run, journal.RunRunning))
 					}
 					cancel(w.world, old)
 					if when == "in the next term" {
-						w.put(w.report(run, journal.RunRunning))
+						w.tells(w.report(run, journal.RunRunning))
 						w.newTerm()
 					}
 					next := w.add(unique)
@@ -147,7 +147,7 @@ func TestUnique_Q31FollowsACanceledRunUntilItIsLost(t *testing.T) {
 		w.ask(cancels(old))
 		next := w.add(unique)
 		w.takes(b)
-		w.ask(&queue.Loss{Node: gone.Node.UUID, Runs: []identity.UUID{old}})
+		w.ask(&queue.Loss{Node: gone.Node.UUID})
 		w.takes(b)
 		w.pass(lostPause)
 		w.takes(b, next)

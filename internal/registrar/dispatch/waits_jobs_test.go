@@ -47,8 +47,7 @@ func TestJobWait_Q22SkipsOnlySharedRunsThatWaitForTheJob(t *testing.T) {
 		}
 		w.pass(maintainEvery)
 		w.jobSees(job, root, 0)
-		bobs := &start(by("bob"), inBatch(batch), under(identity.New())).Record.Run
-		w.expect(0, queue.Join{Run: bobs})
+		bobs := w.addsAt(w.node, by("bob"), inBatch(batch), under(identity.New()))
 		w.jobSees(bobs.ID, root, 5)
 		w.add(under(root), after(job, queue.Plan{}))
 		w.jobSees(job, root, 1)

@@ -49,6 +49,9 @@ func TestWeight_coversEachTextAndList(t *testing.T) {
 	t.Parallel()
 	e := &store.Entry{Record: new(journal.RunRecord), Waiting: new(queue.Waiting)}
 	check := func(path string) {
+		if strings.HasPrefix(path, "Waiting.Cancel.") { // No waiting run has it.
+			return
+		}
 		if size, weight := 2*len(queue.Marshal(e)), weightOf(e); size > weight {
 			t.Errorf("with a long %s, two copies of the run take %d bytes, but its weight is %d", path, size, weight)
 		}

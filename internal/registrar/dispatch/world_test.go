@@ -44,7 +44,7 @@ func (*memoryStore) Close()                                         {}
 
 func (m *memoryStore) Open(_ context.Context, yield func(*store.Entry)) error {
 	for _, e := range m.entries {
-		if e.IsOpen() || e.Note != nil && !e.Released {
+		if e.IsOpen() || (e.Note != nil || e.KeptCancel != nil) && !e.Released {
 			yield(e)
 		}
 	}
@@ -131,8 +131,9 @@ type world struct {
 	sent        map[string][]byte
 	actors      []identity.ActorID
 	room        int64
-	uncertainty string // Why some nodes may be missing.
-	frozen      string // The name of a node that does not answer.
+	uncertainty string          // Why some nodes may be missing.
+	frozen      string          // The name of a node that does not answer.
+	silent      identity.NodeID // The node with runs that gives no sign of life.
 }
 
 func (w *world) takers() map[identity.NodeID]bool {
@@ -177,8 +178,20 @@ func (w *world) newTerm() {
 }
 
 func (w *world) step(calls []*call, isDue bool) {
+	if isDue {
+		w.hearNodes()
+	}
 	if w.queueState.step(w.Context(), calls, isDue) != nil {
 		w.newTerm()
+	}
+}
+
+// hearNodes stands for the exchanges by which the nodes with runs show that they are there.
+func (w *world) hearNodes() {
+	for node := range w.queueState.assigned.nodes() {
+		if node != w.silent {
+			w.queueState.contacts.hear(node, time.Now())
+		}
 	}
 }
 
@@ -191,6 +204,9 @@ func (w *world) round(requests ...queue.Request) []*queue.Answer {
 		decoded, sent, err := queue.DecodeRequest(encode(r))
 		w.check(err)
 		calls[i] = &call{request: decoded, sent: sent, reply: identity.New().String()}
+		if a, ok := r.(*queue.Add); ok && a.Way == queue.AtNode {
+			calls[i].sender = a.Record.Run.Node.UUID
+		}
 	}
 	w.step(calls, false)
 	answers := make([]*queue.Answer, len(calls))
@@ -255,6 +271,14 @@ func withKey(key, request byte) option {
 	return func(a *queue.Add) { a.Record.Key, a.Record.Request = journal.Hash{key}, journal.Hash{request} }
 }
 
+// atNode makes the start bypass the queue, and come from the node of actor.
+func atNode(actor identity.ActorID) option {
+	return func(a *queue.Add) {
+		a.Way, a.Waiting = queue.AtNode, queue.Waiting{}
+		a.Record.Run.Actor, a.Record.Run.Node = actor, actor.Node
+	}
+}
+
 // withPart uploads a part for the start.
 func (w *world) withPart(a *queue.Add) {
 	a.Waiting.Parts = []identity.UUID{identity.New()}
@@ -317,6 +341,18 @@ func (w *world) report(r journal.Run, state string) *store.Entry {
 	return &store.Entry{Record: &record, Source: store.FromReport}
 }
 
+// tells sends the record of e as its node would.
+func (w *world) tells(e *store.Entry) *queue.Answer {
+	w.Helper()
+	x := &queue.Exchange{Node: e.Record.Run.Node}
+	if e.IsOpen() {
+		x.States = append(x.States, *e.Record)
+	} else {
+		x.Ended = append(x.Ended, *e.Record)
+	}
+	return w.expect(0, x)
+}
+
 func (w *world) ends(r journal.Run, state string) *queue.Exchange {
 	return &queue.Exchange{Node: r.Node, Ended: []journal.RunRecord{*w.report(r, state).Record}}
 }
@@ -329,6 +365,7 @@ func cancels(id identity.UUID) queue.Request {
 func (w *world) is(want string, ids ...identity.UUID) {
 	w.Helper()
 	for _, id := range ids {
+		w.isWithdrawn(false, id)
 		if r := w.entries[id].Record.Run; r.State != want {
 			w.Fatalf("run %v is %q, want %s", id, r.Verdict(), want)
 		}

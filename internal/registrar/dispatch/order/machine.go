@@ -190,18 +190,6 @@ func (m *Machine) RemoveAll(ids []identity.UUID) {
 	}
 }
 
-// RemoveHeld removes the run with that id if it waits for an operator's release, as after a restore, and reports
-// whether it did. It searches each list of such runs, including those that wait behind others of their group.
-func (m *Machine) RemoveHeld(id identity.UUID) bool {
-	for _, l := range m.lanes {
-		if l.IsOnHold && l.has(m.keyOf(id)) {
-			m.remove(l, id)
-			return true
-		}
-	}
-	return false
-}
-
 // remove removes the waiting run id from its lane l, and from its group if it has one. The run is either ready, or
 // parked until its turn in the group.
 func (m *Machine) remove(l *lane, id identity.UUID) {

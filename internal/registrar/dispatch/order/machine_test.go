@@ -248,9 +248,7 @@ func TestMachine_removesOnlyTheRunsThatAreMeant(t *testing.T) {
 		annsRun(1), annsRun(2, inBatch(1)), annsRun(3, onHold), annsRun(4, onHold),
 		annsRun(5, func(r *Run) { r.IsNotDue = true }), annsRun(6, func(r *Run) { r.WasOnHold = true }),
 	)
-	if m.RemoveHeld(id(1)) || !m.RemoveHeld(id(3)) {
-		t.Error("RemoveHeld takes a run that is not on hold, or leaves one that is")
-	}
+	m.Remove(annsRun(3, onHold))
 	wantIDs(t, "the runs of the batch", m.Extract(func(k *Kind) bool { return k.Batch == id(1) }), 2)
 	wantIDs(t, "the waiting runs", m.listAll(), 1, 4, 5, 6)
 }

@@ -6,9 +6,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/internal/stored/records"
 )
 
 func FuzzRow_canBeWrittenAgain(f *testing.F) {
@@ -17,7 +17,9 @@ func FuzzRow_canBeWrittenAgain(f *testing.F) {
 		{Record: record},
 		{Event: &journal.Event{Seq: 1, Reason: "why"}},
 		{Claim: &journal.Claim{Key: journal.Hash{1}}},
-		{Cancel: &records.KeptCancel{Owner: "alice"}},
+		keptCancel(),
+		{Record: record, Cancel: &queue.Cancel{Kill: true}},
+		store.Withdrawal(&record.Run),
 		{Note: &store.Note{Kind: store.NotePart, Data: []byte("part")}},
 		store.CallEntry(record),
 	} {

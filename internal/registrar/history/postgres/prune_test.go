@@ -8,7 +8,6 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
-	"github.com/tandem-actors/tandem/internal/stored/records"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 )
 
@@ -39,9 +38,9 @@ func protected() (entries []*store.Entry, forever int) {
 	return []*store.Entry{
 		open, claim(open), waiting(),
 		{Note: &store.Note{ID: identity.New(), Kind: store.NotePool}},
-		{Cancel: &records.KeptCancel{ID: identity.New(), Node: node}},
+		keptCancel(),
 		keyed, claimed, claim(claimed),
-		{Cancel: &records.KeptCancel{ID: identity.New(), Node: node}, Released: true},
+		{KeptCancel: keptCancel().KeptCancel, Released: true},
 	}, 5
 }
 
@@ -117,10 +116,11 @@ func TestClaim_P6_refusesAKeyWithoutRoom(t *testing.T) {
 	}
 	write(t, s)
 	prune(t, s)
-	if err := lead(t, s).AdmitsKey(t.Context(), "alice"); !errors.Is(err, store.ErrNoRoomForKey) {
+	leaderTerm := lead(t, s)
+	if err := leaderTerm.AdmitsKey(t.Context(), "alice"); !errors.Is(err, store.ErrNoRoomForKey) {
 		t.Errorf("a new key gives %v", err)
 	}
-	if holder, err := s.Holder(t.Context(), journal.Hash{1}); err != nil || holder == nil || !holder.Started {
-		t.Errorf("an old key gives %+v and %v", holder, err)
+	if holders, err := leaderTerm.Holders(t.Context(), []journal.Hash{{1}}); err != nil || holders[0] == nil || !holders[0].Started {
+		t.Errorf("an old key gives %+v and %v", holders, err)
 	}
 }

@@ -49,7 +49,7 @@ func (s *Store) write() {
 		case <-s.outbox.Wake:
 			s.pause(gatherTime/8+rand.N(gatherTime*7/8), s.outbox.Urgent)
 		case <-s.closing:
-			// A failure is ignored, because nodes repeat the reports that were not confirmed.
+			// A failure is ignored, because nobody has been told that these entries are stored.
 			_ = s.flush()
 			return
 		}

@@ -110,8 +110,8 @@ const closeTimeout = time.Second
 func (s *Store) Close() error {
 	ctx, stop := context.WithTimeout(s.life, closeTimeout)
 	defer stop()
-	// Await with no new entries flushes those that wait, which needs a leader. Errors are ignored, because nodes repeat
-	// the reports that were not confirmed.
+	// Await with no new entries flushes those that wait, which needs a leader. Errors are ignored, because nobody has
+	// been told that these entries are stored.
 	if n := s.runningNode(); n != nil && n.state().leader != 0 {
 		_ = s.records.Await(ctx, nil)
 		_ = s.events.Await(ctx, nil)

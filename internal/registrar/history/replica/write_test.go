@@ -18,10 +18,10 @@ func TestWrite_L1_waitsForTheDisksOfAMajority(t *testing.T) {
 		release := w.holdDisk(r[1])
 		w.holdDisk(r[2])
 		confirmed := make(chan error, 1)
-		r[0].PutReport(entries(ended(waitingRun())), false, nil, func(err error) { confirmed <- err })
+		r[0].Put(entries(ended(waitingRun())), func(err error) { confirmed <- err })
 		w.pass(10 * time.Second)
 		if len(confirmed) > 0 {
-			t.Error("a report is confirmed that one disk has")
+			t.Error("a write is confirmed that one disk has")
 		}
 		w.check(leaderTerm.Commit(w.Context(), nil)) // Slow disks end no leader term.
 		release()
@@ -85,17 +85,17 @@ func TestRuns_leavesARunningRunToItsNodeWhileTheLogHangs(t *testing.T) {
 	})
 }
 
-func TestPutReport_reachesTheLogOnce(t *testing.T) {
+func TestPut_reachesTheLogOnce(t *testing.T) {
 	inGroup(t, 3, func(w *world, _ []*registrar) {
 		r := w.commit()
 		for _, receivers := range [][]*registrar{r, r[2:]} {
 			run, before := ended(waitingRun()), r[0].nodeState().Last
 			for _, r := range receivers {
-				r.PutReport(entries(run), false, nil, func(error) {})
+				r.Put(entries(run), nil)
 			}
 			w.pass(time.Second)
 			if n := r[0].nodeState().Last - before; n != 1 || r[1].file.Get(run.ID()) == nil {
-				t.Errorf("a report to %d registrars makes %d entries of the log", len(receivers), n)
+				t.Errorf("an entry for %d registrars makes %d entries of the log", len(receivers), n)
 			}
 		}
 	})
@@ -202,37 +202,6 @@ func TestCommit_keepsTheLogShortWithLargeRuns(t *testing.T) {
 				t.Fatalf("the log has %d large entries", n)
 			}
 		}
-	})
-}
-
-func TestPutReport_namesALostRunOnlyWhileItsNodeStillRunsIt(t *testing.T) {
-	inGroup(t, 1, func(w *world, r []*registrar) {
-		running := moved(waitingRun(), "a")
-		running.Record.Run.State = journal.RunRunning
-		verdict := moved(running, "a")
-		verdict.Record.Run.State, verdict.Verdict = journal.RunLost, store.Given
-		w.commit(verdict)
-		for _, report := range entries(running, ended(running)) {
-			isNamed := false
-			r[0].PutReport(entries(report), false, func(*store.Entry) { isNamed = true }, nil)
-			if isNamed != (report == running) {
-				w.Errorf("a run that is reported as %s is named: %v", report.State(), isNamed)
-			}
-		}
-	})
-}
-
-func TestPutReport_answersAQuickOneBeforeItIsWritten(t *testing.T) {
-	inGroup(t, 1, func(w *world, r []*registrar) {
-		release := w.holdDisk(r[0])
-		run, answers := ended(waitingRun()), make(chan error, 1)
-		r[0].PutReport(entries(run), true, nil, func(err error) { answers <- err })
-		if len(answers) == 0 {
-			w.Error("the answer waits for the disk")
-		}
-		release()
-		w.check(<-answers)
-		w.want(run, "ended")
 	})
 }
 

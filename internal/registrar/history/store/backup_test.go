@@ -20,7 +20,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/journal"
-	"github.com/tandem-actors/tandem/internal/stored/records"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -63,7 +62,7 @@ func TestRestore_hasEveryEntryInANewFile(t *testing.T) {
 		queued,
 		{Claim: &journal.Claim{Key: key, Attempt: identity.New(), Run: identity.New()}},
 		{Event: &journal.Event{Seq: 1, Time: time.Now()}, Node: nodeA},
-		{Cancel: &records.KeptCancel{ID: identity.New()}},
+		keptCancel(),
 	}
 	mustWrite(t, s, slices.Concat(runs, others)...)
 	dir, b := restoredDir(t, backupOf(t, s))

@@ -1,5 +1,5 @@
 // Package store keeps the history of one registrar in a bbolt file: runs, events of cancels, claims of keys,
-// cancels that wait for their node, and notes of the queue.
+// kept cancels, and notes of the queue.
 //
 // A new entry waits in memory until the store's one writer has written it, together with the others that wait. Readers
 // see it from the start. Entries with the same id merge by their versions (entry.go), in any order.
@@ -16,7 +16,7 @@
 //	S1  A write is confirmed only when it is on disk.
 //	S2  An entry expires when it has not changed for Config.Age.
 //	S3  No limit removes an open run, its request, a note that is not released, or a
-//	    cancel that waits for its node.
+//	    kept cancel.
 //	S4  No limit removes a claim, or the record of its run, until KeyAge after
 //	    the claim and after the end of the run.
 //	S5  Keys have a share of the size. Its last part is for owners with few keys.
@@ -52,4 +52,6 @@
 //	S26 No limit removes the records and results that an open step needs (needs.go),
 //	    except on a full disk. They count as open runs do for S9. What the size limit
 //	    has spared is new when the step ends, so that the step can be retried.
+//	S27 A withdrawal replaces its run in all lists, counts and keys (withdrawal.go). A later
+//	    run with that id replaces both, in any order, and inherits nothing.
 package store

@@ -151,9 +151,9 @@ func (e *Entry) Version() uint32 {
 	}
 	if e.Cancel != nil && r.State == journal.RunRunning { // Before the begin, a cancel raises Moves.
 		detail++
-		if e.Cancel.Kill {
-			detail++
-		}
+	}
+	if e.Cancel != nil && e.Cancel.Kill {
+		detail++
 	}
 	// Moves rises whenever the run is offered to a node, taken, or taken back. It outranks the stage, because a run
 	// that is taken back or retried is queued again. The cap keeps Moves out of the top bit.
@@ -175,7 +175,7 @@ func (e *Entry) IsFirstEnd(old *Entry) bool {
 	return e.Source != FromList || time.Since(e.Record.Run.Ended) < time.Hour
 }
 
-// isPending reports whether e is a cancel that its node has not got yet.
+// isPending reports whether e is a kept cancel that no dispatcher has moved into its runs yet.
 func (e *Entry) isPending() bool { return e.KeptCancel != nil && !e.Released }
 
 // Outcome returns how the run of e has ended.
@@ -219,11 +219,13 @@ func Merge(old, next *Entry) *Entry {
 	switch {
 	case old == nil || next == nil:
 		return cmp.Or(old, next)
+	case followsWithdrawal(old, next):
+		return next
 	case old.Record != nil && next.Record != nil:
 		return mergeRuns(old, next).withSortID(cmp.Or(old.SortID, next.SortID))
 	case isWithdrawalOf(old, next) && next.Version() > old.Version():
 		return next
-		// Reservations of idempotency keys, cancels, and other data such as schedules are replaced whole by a higher
+	// Reservations of idempotency keys, cancels, and other data such as schedules are replaced whole by a higher
 	// version of the same kind. Events never change.
 	case isRevisionOf(old, next) && next.Version() > old.Version():
 		return next

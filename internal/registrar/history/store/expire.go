@@ -191,7 +191,7 @@ func (t *txn) recount() {
 func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	// Classes are numbered from the least valuable. The caller ensures that a removable one has bytes.
 	c := class(slices.IndexFunc(u.bytes[:], func(n int64) bool { return n > 0 }))
-	// A run that ends without a report of its node needs the stored arguments for a retry by hand.
+	// Nodes do not report the arguments of a run, which a retry by hand needs.
 	if c == openArgs && u.bytes[output] > u.bytes[openArgs] {
 		c = output
 	}
@@ -210,7 +210,7 @@ func (t *txn) evictOne(u usage, b *budget) (usage, error) {
 	u = t.usage(u.owner)
 	// stripped and evicted are the times of the owner's newest removed body and entry. The class output has the bodies
 	// of finished runs, and routine has failed calls and the events of normal ends. isWhole says that an entry was
-	// removed, and not just its body. The body of an unfinished run may come back, because its node reports it again.
+	// removed, and not just its body. The body of an unfinished run has no age.
 	switch {
 	case c == output && !isSpared:
 		u.stripped = max(u.stripped, stamp)

@@ -13,7 +13,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/link/finding"
 	"github.com/tandem-actors/tandem/internal/link/finding/findingtest"
-	"github.com/tandem-actors/tandem/internal/stored/records"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
 
@@ -126,7 +125,7 @@ func TestStatus_aWarningHidesNoFault(t *testing.T) {
 func TestStore_S3_keepsWhatIsOpen(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := open(t, Config{Size: small, Age: time.Hour})
-		kept := []*Entry{queued("", 10), {Cancel: &records.KeptCancel{ID: idAt(time.Now()), Node: nodeA, Owner: "alice"}}}
+		kept := []*Entry{queued("", 10), keptCancel()}
 		mustWrite(t, s, kept...)
 		fill(t, s, 2000, func() *Entry { return ended("", 0) })
 		pass(2 * KeyAge)

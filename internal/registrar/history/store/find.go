@@ -239,7 +239,8 @@ func (s *Store) RunsOfTrees(roots []identity.UUID, q journal.RunQuery, selects f
 	}
 	waiting := s.unwritten()
 	maps.DeleteFunc(waiting, func(id identity.UUID, e *Entry) bool {
-		return e.Record == nil || q.ID != "" && !idtext.EndsWith(id, q.ID)
+		isAboutRun := e.Record != nil || e.IsWithdrawal()
+		return !isAboutRun || q.ID != "" && !idtext.EndsWith(id, q.ID)
 	})
 	s.file.Load().view(func(t *txn) {
 		// view calls this function again if the file fails.

@@ -144,7 +144,7 @@ func (e *Entry) keywords() (all []keyword) {
 		if e.IsPinned() {
 			all = []keyword{byNote}
 		}
-	// This is a cancel that its node has not got yet.
+	// This is a kept cancel.
 	case e.isPending():
 		all = []keyword{cancelKeyword(e.KeptCancel.Node.UUID)}
 	// The only kind left is the claim of an idempotency key.

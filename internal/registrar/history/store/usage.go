@@ -20,11 +20,11 @@ type class byte
 
 const (
 	routine  class = iota // An event of a routine end. Or a failed call, whose owner has nothing else.
-	openArgs              // The body of an open run. Its node reports it again with the next state.
+	openArgs              // The body of an open run.
 	output                // The body of a run that is over, or a piece of its large content.
 	plain                 // Any other entry.
 	keyed                 // An entry that holds a key. The size limit removes neither this class nor the next.
-	pinned                // An open run without a key, a cancel that waits for its node, or what a step needs (needed.go).
+	pinned                // An open run without a key, a kept cancel, or what a step needs (needed.go).
 	classes
 )
 

@@ -30,5 +30,18 @@ func (e *Entry) FirstMoves() int {
 
 // isWithdrawalOf reports whether one of the entries is a run, and the other a withdrawal.
 func isWithdrawalOf(old, next *Entry) bool {
-	return old.Record != nil && next.IsWithdrawal() || next.Record != nil && old.IsWithdrawal()
+	if old.Record != nil {
+		return next.IsWithdrawal()
+	}
+	return next.Record != nil && old.IsWithdrawal()
+}
+
+// followsWithdrawal reports whether next is a later run than old, and so inherits nothing from it. One commit or one
+// transaction may have both the withdrawal and that run, and then stores only the run.
+func followsWithdrawal(old, next *Entry) bool {
+	if old.Record == nil || next.Record == nil {
+		return false
+	}
+	was := &old.Record.Run
+	return !was.Stored && old.IsAssigned() && next.Record.Run.Moves >= was.Moves+queue.ReturnVersionStep
 }
