@@ -102,10 +102,11 @@ func (c Client) cancelOnce(ctx context.Context, run journal.Run, request Cancell
 	return c.cancelOnNode(ctx, run, request, stored)
 }
 
-// needsStore reports whether the end of its work alone would not stop run: it may get back to the queue, or be given to a
-// start with its unique text.
+// needsStore reports whether the end of its work alone would not stop run: it may get back to the queue, be withdrawn
+// without a record (W2), or be given to a start with its unique text.
 func needsStore(run *journal.Run) bool {
-	return run.Stored && (run.Begun.IsZero() || run.MayRetry() || run.Unique != "")
+	mayReturn := run.MayRetry() || run.Unique != ""
+	return run.Begun.IsZero() || run.Stored && mayReturn
 }
 
 // cancelOnNode cancels run on the node that has it, while the dispatcher stores the cancel.

@@ -3,8 +3,9 @@
 //
 // A run is a context that a node holds open in the name of the client that started it. The node that does the
 // work holds it, if that node has a manager (package manager). So the run goes on without the gateway
-// through which it began, and without a registrar. The manager numbers the output and holds the latest part of it in memory. Any number of
-// readers may attach from any node, and a slow reader delays neither the work nor the other readers.
+// through which it began, and without a registrar. The manager numbers the output and holds the latest part of it in
+// memory. Any number of readers may attach from any node, and a slow reader delays neither the work nor the
+// other readers.
 //
 // The manager acts under the id of the run, as a gateway does for a request. So every tool that shows, explains
 // or cancels contexts also works for runs.
@@ -21,7 +22,7 @@
 //
 // # Rules
 //
-// The name of each rule's test has its number. Package manager has the other rules.
+// The name of each rule's test has its number. Packages run and manager have the other rules.
 //
 //	R4  A cancel that cannot reach a node fails, and the registrars keep it.
 //	R8  The cancel of a batch fails if a list may lack some of its runs.

@@ -99,7 +99,6 @@ func (c Client) countReached(ctx context.Context, q journal.RunQuery) (int, erro
 	}
 	ctx, q.Limit = grant.Everywhere(ctx), math.MaxInt32
 	list, err := c.List(ctx, q)
-	// The store has the runs of a silent node, and one such node must not keep all jobs from using batches.
 	if err == nil && list.Doubt != "" {
 		list, err = ListAll(ctx, c.List, q)
 	}

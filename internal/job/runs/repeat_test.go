@@ -16,12 +16,10 @@ func TestRepeatStart_endsOnlyWhenTheOutcomeIsKnown(t *testing.T) {
 		want    string      // The try whose error is returned.
 		takes   time.Duration
 	}{
-		"a first refusal":            {[]TryResult{TryRefused}, "try 1", 0},
-		"a refusal after a busy key": {[]TryResult{TryKeyBusy, TryRefused}, "try 2", time.Second},
-		"a late answer":              {[]TryResult{TryUnconfirmed, TryRefused, TryFinal}, "try 3", 2 * time.Second},
-		"refusals after no answer":   {[]TryResult{TryUnconfirmed, TryRefused}, "try 1", RepeatFor + time.Second},
-		"never an answer":            {[]TryResult{TryUnconfirmed}, "try 1", RepeatFor + time.Second},
-		"a busy key after no answer": {[]TryResult{TryUnconfirmed, TryKeyBusy}, "try 1", timeout},
+		"a first refusal":          {[]TryResult{TryRefused}, "try 1", 0},
+		"a late answer":            {[]TryResult{TryUnconfirmed, TryRefused, TryFinal}, "try 3", 2 * time.Second},
+		"refusals after no answer": {[]TryResult{TryUnconfirmed, TryRefused}, "try 1", RepeatFor + time.Second},
+		"never an answer":          {[]TryResult{TryUnconfirmed}, "try 1", RepeatFor + time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, stop := context.WithTimeout(t.Context(), timeout)

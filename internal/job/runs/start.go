@@ -56,9 +56,9 @@ func (s Starter) Start(ctx context.Context, p *cluster.Portal, spec job.Spec) (r
 		}
 		return cmp.Or(err, ErrKeyBusy) // Without an error, the first run was returned, so the next try may start this one.
 	})
-	// The answer was lost, but the store may show that the run has started.
+	// The answer was lost, but the store may show that the run has started (W3).
 	if isUnconfirmed(err) && spec.Key != (journal.Hash{}) {
-		if run, ok, _ := s.lookUp(ctx, p.ID().Name, &spec); ok { // Otherwise the start stays unconfirmed.
+		if run, ok, _ := s.Repeated(ctx, p.ID().Name, spec); ok { // Otherwise the start stays unconfirmed.
 			return run, nil
 		}
 	}

@@ -83,8 +83,6 @@ func (c Client) countOpen(ctx context.Context, root *journal.Run) (int, error) {
 // countFailed returns how many runs of the tree of root have ended without a success. It stops counting at maxFailed.
 func (c Client) countFailed(ctx context.Context, root *journal.Run) (int, error) {
 	list, err := c.List(grant.Everywhere(ctx), journal.RunQuery{Tree: root.ID, By: job.Owner(root.By), States: strings.Join(failedStates, ","), Limit: maxFailed})
-	// Doubt says why the list may be incomplete. If the cause is a node that does not answer (Silent), no failure is
-	// missed, because that node's runs still count as open.
 	if err == nil && list.Doubt != "" {
 		err = uncertain.Errorf("runs may be missing: %s", list.Doubt)
 	}

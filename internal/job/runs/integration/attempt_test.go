@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/batches"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 )
@@ -278,8 +279,9 @@ func TestRetry_skipsARunWhoseAfterIsNoLongerKept(t *testing.T) {
 		spec.After, spec.AfterAny = identity.New(), true
 		record := runs.RecordOf(identity.New(), other.Actor, "alice", &spec, false)
 		record.Run.State, record.Run.Ended = journal.RunFailed, time.Now()
-		m.node.Internal(door.Key{}).Journal().Report(*record)
-		time.Sleep(time.Second)
+		record.Run.Node = m.node.ID().Node
+		_, err := queue.ClientOf(m.node.Internal(door.Key{}).Journal()).StoreEnds(f.Context(), record.Run.Node, []journal.RunRecord{*record}, nil)
+		f.cluster.check(err)
 		again := batches.Retry{Also: []string{batches.AlsoCanceled}}
 		got, err := batches.ClientOf(f.Node).Retry(f.Context(), batches.Selection{ID: batch}, "alice", again)
 		if err != nil || got.Queued != 1 || got.Skipped != 1 {

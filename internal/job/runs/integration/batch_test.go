@@ -10,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/journal"
@@ -94,15 +95,17 @@ func TestLongQueue_takesMoreRunsForABatchAtAnyTime(t *testing.T) {
 			}
 		},
 		"the cancel is kept": func(f *farm, a *machine, batch identity.UUID) {
-			time.Sleep(4 * time.Second)
-			f.cluster.check(f.Node.Internal(door.Key{}).Journal().KeepCancels(f.Context(), []journal.KeptCancel{{ID: identity.New(), Node: a.node.ID().Node, Batch: batch}}))
+			time.Sleep(time.Second / 2)
+			f.cluster.Isolate(a.node)
+			_, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Cancel(f.Context(), queue.Cancel{ID: identity.New(), Batch: batch})
+			f.cluster.check(err)
+			f.cluster.Heal()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inFarm(t, manager.Limits{}, func(f *farm) {
 				a := f.add("a")
-				time.Sleep(time.Second / 4) // Registrars deliver cancels at whole seconds.
 				first := f.submitBatch(2)[0]
 				end(f, a, first.Batch)
 				if got := f.verdict(f.submit(repeatOf(first))); got != "ok" {

@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/transport"
 )
 
 // tellers are the ways to learn from its node how a run has ended. Each returns the state.
@@ -50,7 +52,7 @@ func (f *farm) startJob(n int) journal.Run {
 	return run
 }
 
-func TestEnd_outlastsANodeThatCannotReachTheStore(t *testing.T) {
+func TestEnd_R9_W5_isStoredBeforeItIsToldOrWhenTheStoreIsBack(t *testing.T) {
 	t.Parallel()
 	for name, tell := range tellers {
 		for kind, start := range map[string]func(*farm) journal.Run{
@@ -61,27 +63,36 @@ func TestEnd_outlastsANodeThatCannotReachTheStore(t *testing.T) {
 				return f.listed(run)
 			},
 		} {
-			t.Run(name+" "+kind, func(t *testing.T) {
-				t.Parallel()
-				inFarm(t, manager.Limits{}, func(f *farm) {
-					f.isAtMostOnce = true
-					a := f.add("a")
-					run := start(f)
-					f.cluster.Cut(a.node, nil)
-					told, err := tell(f, run)
-					f.cluster.check(err)
-					f.cluster.Kill(a.node)
-					f.cluster.Kill(f.Node)
-					if got, _ := f.cluster.history.Record(run.ID); got.Run.State != told || !got.Run.IsOver() {
-						f.Errorf("the client was told %q, and the store has %q", told, got.Run.Verdict())
-					}
+			for _, isCut := range []bool{false, true} {
+				t.Run(fmt.Sprint(name, " ", kind, ", cut: ", isCut), func(t *testing.T) {
+					t.Parallel()
+					inFarm(t, manager.Limits{}, func(f *farm) {
+						f.isAtMostOnce = true
+						a := f.add("a")
+						run := start(f)
+						f.cluster.Fault(a.node, nil, transport.Fault{Delay: 200 * time.Millisecond})
+						if isCut {
+							f.cluster.Cut(a.node, nil)
+						}
+						told, err := tell(f, run)
+						f.cluster.check(err)
+						if isCut {
+							f.cluster.Heal()
+							time.Sleep(10 * time.Second)
+						}
+						f.cluster.Kill(a.node)
+						f.cluster.Kill(f.Node)
+						if got, _ := f.cluster.history.Record(run.ID); got.Run.State != told || !got.Run.IsOver() {
+							f.Errorf("the client was told %q, and the store has %q", told, got.Run.Verdict())
+						}
+					})
 				})
-			})
+			}
 		}
 	}
 }
 
-func TestEnd_isToldAndRepeatedWhileTheStoreIsAway(t *testing.T) {
+func TestEnd_W12_isToldAndRepeatedWhileTheStoreIsAway(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
@@ -100,24 +111,27 @@ func TestEnd_isToldAndRepeatedWhileTheStoreIsAway(t *testing.T) {
 			}
 		}
 		cancel(first, 10*time.Second)
-		cancel(second, time.Second/2) // Only its node waits.
+		cancel(second, 2*time.Second) // Only its node waits.
 		cancel(second, 0)
 		f.cluster.Heal()
-		f.cluster.Isolate(b.node)
-		time.Sleep(3 * time.Second)
-		if got := f.listed(second); got.State != journal.RunCanceled {
-			f.Errorf("the run is %q", got.Verdict())
+		time.Sleep(10 * time.Second)
+		if got, _ := f.cluster.history.Record(second.ID); got.Run.State != journal.RunCanceled {
+			f.Errorf("the run is %q", got.Run.Verdict())
 		}
 	})
 }
 
-func TestEnd_thatAClientHasStoredHidesNoResult(t *testing.T) {
+func TestEnd_thatIsStoredInPartHidesNoResult(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
 		run := f.startJob(7)
 		f.cluster.Cut(a.node, nil)
-		f.verdict(run)
+		end, err := f.Attacher().Await(f.Context(), run, time.Hour)
+		f.cluster.check(err)
+		part := journal.RunRecord{Run: end.Run, Partial: true, NoArgs: true}
+		_, err = (&queue.Client{Bus: f.cluster.bus(nil)}).StoreEnds(f.Context(), run.Node, []journal.RunRecord{part}, nil)
+		f.cluster.check(err)
 		time.Sleep(time.Minute)
 		if end, err := f.Attacher().Await(f.Context(), f.listed(run), 0); err != nil || string(end.Result) != "7" {
 			f.Errorf("a later reader gets the result %q, %v; want 7", end.Result, err)

@@ -3,6 +3,7 @@ package integration_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/journal"
+	storage "github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/transport"
 )
 
@@ -52,17 +54,100 @@ func TestQueue_repeatsAStartInDoubt(t *testing.T) {
 	}
 }
 
-func TestQueue_completesAStartWhoseClaimNamesNoNode(t *testing.T) {
+func TestClaim_thatIsStoredHoldsItsKeyForItsRun(t *testing.T) {
+	inStoredFarm(t, func(f *storedFarm) {
+		spec, id := keyed(jobSpec(0)), identity.New()
+		f.cluster.stopHistory()
+		s := storage.Open(f.files)
+		claim := &journal.Claim{Key: spec.Key, Request: spec.Request, Run: id, Owner: "alice", Attempt: identity.New()}
+		f.cluster.check(errors.Join(s.Write(f.Context(), []*storage.Entry{{Claim: claim}}), s.Close()))
+		f.restart()
+		p := f.actorOn(f.Node, f.add("a"))
+		_, queued := f.Starter().Queue(f.as("alice"), "farm", spec)
+		_, started := f.Starter().Start(f.as("alice"), p, spec)
+		for _, err := range []error{queued, started} {
+			if !errors.Is(err, runs.ErrKeyInDoubt) || !strings.Contains(err.Error(), id.String()) {
+				f.Errorf("another id gets %v, want to learn the id of the claim", err)
+			}
+		}
+		run, err := f.Starter().Queue(f.Node.Internal(door.Key{}).As(f.Context(), "alice", id), "farm", spec)
+		if err != nil || run.ID != id || f.verdict(run) != "ok" {
+			f.Errorf("got %+v, %v, want a success of run %v", run, err, id)
+		}
+		f.hasRun(1, true)
+	})
+}
+
+// spawnHesitant returns an actor on m that takes two seconds to accept a job, or to refuse it if isBusy is set.
+func (f *farm) spawnHesitant(m *machine, isBusy bool) *cluster.Portal {
+	p, err := m.node.Spawn(f.Context(), "farm", cluster.Task[int, cluster.None, int, int, int]("job").Serve(func(ctx context.Context, c *counter, n int) (int, error) {
+		if err := pause(ctx, 2*time.Second); err != nil {
+			return 0, err
+		}
+		if isBusy {
+			return 0, cluster.ErrBusy
+		}
+		return n, c.Started(ctx, cluster.None{})
+	}))
+	f.cluster.check(err)
+	return f.Node.Portal(p.ID())
+}
+
+func TestStart_W2_refusedRunLeavesItsIDAndKeyFree(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
-		f.add("a")
-		spec, id := keyed(jobSpec(0)), identity.New()
-		_, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Claim(f.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: id, Owner: "alice", Attempt: identity.New()})
-		f.cluster.check(err)
-		if run := f.submit(spec); run.ID != id || f.verdict(run) != "ok" {
-			f.Errorf("got %+v, want a success of run %v", run, id)
+		other, ctx := f.actorOn(f.Node, f.add("b")), f.as("alice")
+		if _, err := f.Starter().Start(ctx, f.spawnHesitant(f.add("a"), true), keyed(jobSpec(0))); !errors.Is(err, cluster.ErrBusy) {
+			f.Fatalf("the start gets %v", err)
+		}
+		if list, err := f.List(f.Context(), journal.RunQuery{Limit: 10}); err != nil || len(list.Runs) > 0 {
+			f.Errorf("the list has %+v, %v", list.Runs, err)
+		}
+		run, err := f.Starter().Start(ctx, other, keyed(jobSpec(0)))
+		if err != nil || f.verdict(run) != "ok" || f.listed(run).Node.Name != "b" {
+			f.Errorf("at another node, the start gets %+v, %v", run, err)
 		}
 	})
+}
+
+func TestStart_W2_canceledRunStaysAlthoughItHasNotBegun(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		p, id := f.spawnHesitant(f.add("a"), false), identity.New()
+		var starting sync.WaitGroup
+		defer starting.Wait()
+		starting.Go(func() {
+			if _, err := f.Starter().Start(f.Node.Internal(door.Key{}).As(f.Context(), "alice", id), p, jobSpec(0)); err == nil {
+				f.Error("the start has succeeded")
+			}
+		})
+		time.Sleep(time.Second / 2)
+		run := f.listed(journal.Run{ID: id})
+		f.cluster.Fault(f.Node, nil, transport.Fault{Delay: 100 * time.Millisecond}) // The node could be faster than the cancel.
+		const want = "canceled by bob@client: enough"
+		got, err := f.Cancel(f.as("bob"), run, "enough")
+		if err != nil || !strings.HasPrefix(got.Verdict(), want) || f.listed(run).State != got.State {
+			f.Errorf("the cancel returns %q, %v", got.Verdict(), err)
+		}
+	})
+}
+
+func TestStart_W3_repeatWaitsUntilTheRunHasBegunOrIsReturned(t *testing.T) {
+	t.Parallel()
+	for isBusy, want := range map[bool]string{false: "a", true: "b"} {
+		inFarm(t, manager.Limits{}, func(f *farm) {
+			other := f.actorOn(f.Node, f.add("b"))
+			p := f.spawnHesitant(f.add("a"), isBusy)
+			var starting sync.WaitGroup
+			defer starting.Wait()
+			starting.Go(func() { _, _ = f.Starter().Start(f.as("alice"), p, keyed(jobSpec(0))) })
+			time.Sleep(time.Second / 2)
+			run, err := f.Starter().Start(f.as("alice"), other, keyed(jobSpec(0)))
+			if err != nil || run.Node.Name != want || run.Begun.IsZero() {
+				f.Errorf("the repeat gets %+v, %v, want a run that has begun on %s", run, err, want)
+			}
+		})
+	}
 }
 
 func TestStart_aCrashAtAnyMomentBlocksNoKey(t *testing.T) {
@@ -100,7 +185,7 @@ func TestStart_aCrashAtAnyMomentBlocksNoKey(t *testing.T) {
 	}
 }
 
-func TestRepeated_listsTheRunOfASilentNodeAsUnknown(t *testing.T) {
+func TestRepeated_W3_listsTheRunOfASilentNodeAsUnknown(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		a, spec := f.add("a"), keyed(jobSpec(longJob))

@@ -148,10 +148,11 @@ func TestQueue_usesItsOwnManagerIfRegistrarsNameNone(t *testing.T) {
 		if _, err := f.Node.Spawn(f.Context(), "bare", endpoints...); err != nil {
 			f.Fatal(err)
 		}
+		open := f.submitLong()
 		f.cluster.Cut(a.node, nil) // The node misses one question.
-		_, _ = f.List(f.Context(), journal.RunQuery{ID: identity.New().String(), Limit: 1})
+		f.listed(open)
 		f.cluster.Heal()
-		if list, err := f.List(f.Context(), journal.RunQuery{Limit: 1}); err != nil || len(list.Keepers) > 0 {
+		if list, err := f.List(f.Context(), journal.RunQuery{By: "nobody", Limit: 1}); err != nil || len(list.Keepers) > 0 {
 			f.Fatalf("the managers are %v, %v; want none", list.Keepers, err)
 		}
 		spec := job.Spec{Endpoint: "sleep", Arg: []byte("1"), Unattended: runs.Forever}

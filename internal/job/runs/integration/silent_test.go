@@ -10,10 +10,11 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/journal"
-	"github.com/tandem-actors/tandem/transport"
+	storage "github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
 // listed returns run as the registrar lists it.
@@ -108,7 +109,7 @@ func TestCancel_R4_isKeptForASilentNode(t *testing.T) {
 	}
 }
 
-// A node that needs no receipt gets its cancels all the same.
+// A node that has nothing to send gets its cancels all the same.
 func TestCancel_R4_reachesWorkThatRuns(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
@@ -207,25 +208,23 @@ func TestQueue_losesOnlyTheRunThatItsNodeHasTaken(t *testing.T) {
 	})
 }
 
-func TestQueue_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
+func TestStart_W1_beginsNothingThatIsNotStored(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		a := f.add("a")
-		f.submitBatch(1)
-		p, err := f.Node.Find(f.Context(), "farm")
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.cluster.Fault(a.node, nil, transport.Fault{Delay: time.Minute})
-		spec := jobSpec(1)
+		p, spec := f.actorOn(f.Node, a), jobSpec(0)
 		spec.Batch = identity.New()
-		if _, err := f.Starter().Start(f.as("alice"), p, spec); !errors.As(err, new(*runs.UnconfirmedError)) {
+		f.cluster.Cut(a.node, nil)
+		if _, err := f.Starter().Start(f.as("alice"), p, spec); err == nil || job.Ended(spec, err, false).Code != job.CodeNoDispatcher {
 			f.Errorf("the start ends with %v", err)
 		}
+		f.cluster.Heal()
+		time.Sleep(time.Minute)
+		f.hasRun(0, true)
 	})
 }
 
-func TestQueue_stopsRunsThatWereDeclaredLost(t *testing.T) {
+func TestQueue_W7_stopsRunsThatWereDeclaredLost(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		f.isAtMostOnce = true
@@ -276,6 +275,37 @@ func TestStopID_doesNotReturnWhileASilentNodeMayHaveTheRun(t *testing.T) {
 		f.cluster.Heal()
 		if got := f.verdict(run); got != "canceled by bob@client: enough" {
 			f.Errorf("with its node back, the run is %q", got)
+		}
+	})
+}
+
+func TestCancel_W11_isNamedByARunThatIsLostWithItsNode(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		a := f.add("a")
+		run := f.startJob(longJob)
+		f.cluster.Isolate(a.node)
+		if _, err := f.Cancel(f.as("bob"), run, "enough"); !isKept(err) {
+			f.Errorf("the cancel ends with %v", err)
+		}
+		f.cluster.Kill(a.node)
+		f.cluster.ReportGone(a.node)
+		time.Sleep(time.Second)
+		if got := f.listed(run); got.State != journal.RunLost || got.Canceller.Name != "bob" {
+			f.Errorf("the run is %q, and names %v", got.Verdict(), got.Canceller)
+		}
+	})
+}
+
+func TestNode_W9_restatesItsRunsToAStoreThatLacksThem(t *testing.T) {
+	t.Parallel()
+	inFarm(t, manager.Limits{}, func(f *farm) {
+		f.add("a")
+		run := f.startJob(longJob)
+		f.cluster.startHistory(storage.Config{})
+		time.Sleep(time.Minute)
+		if got, _ := f.cluster.history.Record(run.ID); got == nil || got.Run.State != journal.RunRunning {
+			f.Errorf("the new store has %+v", got)
 		}
 	})
 }

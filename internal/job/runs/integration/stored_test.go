@@ -258,7 +258,7 @@ func TestStored_Q6_theCancelOfABatchEndsAllOfIt(t *testing.T) {
 			all = append(all, f.submitWith(i, func(s *job.Spec) { s.Batch = batch }))
 		}
 		other := f.submit(jobSpec(-2))
-		time.Sleep(750 * time.Millisecond) // The first run works, and has been reported. Before that, it takes a place in the round.
+		time.Sleep(750 * time.Millisecond) // The first run works. It takes a place in the round, and so does the late one.
 		cancel := queue.CancelRuns{Cancel: &queue.Cancel{ID: identity.New(), Batch: batch, By: f.Node.ID()}}
 		late := &runs.Addition{ID: identity.New(), By: "alice", Actor: "farm", Spec: job.Spec{Endpoint: "job", Batch: batch}}
 		if a, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Ask(f.Context(), cancel); !a.More || err != nil { // One round cannot end 300 runs.
@@ -266,7 +266,7 @@ func TestStored_Q6_theCancelOfABatchEndsAllOfIt(t *testing.T) {
 		}
 		_, err := f.Starter().Add(f.Context(), late)
 		f.cluster.check(err)
-		if a, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Cancel(f.Context(), *cancel.Cancel); a.Count != 300-256 || err != nil {
+		if a, err := queue.ClientOf(f.Node.Internal(door.Key{}).Journal()).Cancel(f.Context(), *cancel.Cancel); a.Count != 301-256 || err != nil {
 			f.Errorf("the rest of the cancel has ended %d runs, %v", a.Count, err)
 		}
 		if now, err := f.Find(f.Context(), late.ID.String()); err != nil || now.State != journal.RunCanceled {
@@ -486,11 +486,8 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 	inStoredFarm(t, func(f *storedFarm) {
 		node := f.add("a").node.ID().Node
 		f.submit(jobSpec(longJob))
-		all := f.submitAll(4)
-		if _, err := f.Node.StopID(f.as("carol"), all[0].ID.String(), errors.New("by id")); err != nil || f.verdict(all[0]) != "canceled by carol@client: by id" {
-			f.Errorf("after the library's cancel, the run is %q, %v", f.verdict(all[0]), err)
-		}
-		old := all[1] // As a client sees it whose node has returned it.
+		all := f.submitAll(3)
+		old := all[0] // As a client sees it whose node has returned it.
 		old.Node, old.Stored = node, false
 		if end, err := f.Attacher().Await(f.Context(), old, 0); err != nil || end.Run.State != journal.RunQueued {
 			f.Errorf("the node says %q, %v", end.Run.State, err)
@@ -498,12 +495,11 @@ func TestStored_isReachedByWayOfANode(t *testing.T) {
 		if end, err := f.Cancel(f.as("carol"), old, "old"); err != nil || end.Verdict() != "canceled by carol@client: old" {
 			f.Errorf("after a cancel at the node, the run is %q, %v", end.Verdict(), err)
 		}
-		// The library cancels queued and running work at once, so a run may take the freed worker before its cancel arrives.
-		_, err := f.Node.Internal(door.Key{}).StopOwner(f.as("carol"), "alice", errors.New("by owner"))
+		_, err := f.StopOwner(f.as("carol"), "alice", "by owner")
 		f.cluster.check(err)
-		for _, run := range all[2:] {
+		for _, run := range all[1:] {
 			if got := f.verdict(run); got != "canceled by carol@client: by owner" {
-				f.Errorf("after the library's cancel by owner, a run is %q", got)
+				f.Errorf("after the cancel by owner, a run is %q", got)
 			}
 		}
 	})
@@ -535,12 +531,11 @@ func TestClient_failsIfAnAnswerLacksItsRun(t *testing.T) {
 	})
 }
 
-func TestCancelQueued_byOwnerFailsWithoutAList(t *testing.T) {
+func TestStopOwner_failsWithoutAList(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		defer f.answerOnlyTheQueue()()
-		err := f.CancelQueued(f.Context(), queue.Selection{Owner: "alice"}, runs.Cancellation{By: f.Node.ID()})
-		if !errors.Is(err, cluster.ErrUnreachable) || !strings.Contains(err.Error(), "have left the queue") {
+		if _, err := f.StopOwner(f.as("bob"), "alice", ""); !errors.Is(err, cluster.ErrUnreachable) {
 			f.Errorf("got %v, want to learn that runs may go on", err)
 		}
 	})

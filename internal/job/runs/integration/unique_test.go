@@ -102,7 +102,7 @@ func TestUnique_isKnownToEndWithoutADispatcher(t *testing.T) {
 	})
 }
 
-func TestShare_needsNoQueueForABatch(t *testing.T) {
+func TestShare_failsWithoutAQueue(t *testing.T) {
 	t.Parallel()
 	inFarm(t, manager.Limits{}, func(f *farm) {
 		starter := runs.Starter{Node: f.withoutQueue()}
@@ -114,8 +114,8 @@ func TestShare_needsNoQueueForABatch(t *testing.T) {
 		if err := starter.Share(f.Context(), &run, &job.Spec{Parent: identity.New()}); !errors.Is(err, queue.ErrNoQueue) {
 			f.Fatalf("a job gets %v, want to learn that there is no queue", err)
 		}
-		if err := starter.Share(f.Context(), &run, &job.Spec{Batch: identity.New()}); err != nil {
-			f.Errorf("a repeat with another batch fails: %v", err)
+		if err := starter.Share(f.Context(), &run, new(job.Spec)); err != nil {
+			f.Errorf("a repeat without a tree or a batch fails: %v", err)
 		}
 	})
 }

@@ -45,7 +45,7 @@ func TestAssigned_isNeitherBegunNorRenewedUnlessTheNodeHasAskedForIt(t *testing.
 		queue.ClientOf(w.far.Internal(door.Key{}).Journal()).Bus = leasingDispatcher{d}
 		w.offerRuns("alice", 1, "none")
 		d.heard()
-		w.notify(queue.Notice{Unbegun: d.unbegun()})
+		w.notify(queue.Notice{Expected: d.unbegun()})
 		if returned, _ := d.heard(); !d.isAssigned || !slices.Equal(returned, d.neverGot()) {
 			w.Errorf("the run is assigned: %t; the node returns %v", d.isAssigned, returned)
 		}

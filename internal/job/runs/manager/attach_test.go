@@ -28,7 +28,6 @@ func TestAttach_refusesAnUnknownRun(t *testing.T) {
 func TestAttach_servesAForgottenRunFromItsLogAtOnce(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{Runs: 1}, func(w *world) {
-		w.keepHistory()
 		run := w.start("burst", 3, runs.Forever)
 		time.Sleep(time.Second)
 		w.start("sleep", 0, runs.Forever) // Its end pushes the first run out of memory.

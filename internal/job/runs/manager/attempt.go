@@ -47,7 +47,7 @@ func (m *Manager) prepareAttempt(r *run, spec *job.Spec) {
 		r.client = t.client
 		// Stored marks a run from the queue. Moves is the version of its record, which must rise so that this node's
 		// reports replace the record in the queue.
-		r.Run.State, r.Run.Stored = journal.RunQueued, true
+		r.Run.Stored = true
 		r.Run.Since = t.run.Since
 		r.Run.Moves = t.version + queue.ReportVersionStep
 		// Copy what the queue decided: the attempt number, the retries, the times and the related runs.

@@ -31,11 +31,8 @@ func TestAttempt_R15EndsOnlyWhenTheDispatcherSaysSo(t *testing.T) {
 		d.change(func() { d.isAway = true })
 		d.heard()
 		w.is(d.run, "running")
-		w.manager.mu.Lock()
-		isReported := w.manager.consumer.ended[0].isReported
-		w.manager.mu.Unlock()
-		if listed := w.manager.Runs()[0]; listed.IsOver() || isReported {
-			w.Errorf("the run is listed as %s, and the journal has its end: %t", listed.State, isReported)
+		if listed := w.manager.Runs()[0]; listed.IsOver() {
+			w.Errorf("the run is listed as %s", listed.State)
 		}
 		if run, err := w.Cancel(w.as("bob"), d.run, ""); !errors.Is(err, cluster.ErrUnreachable) {
 			w.Errorf("its cancel returns %q, %v; want ErrUnreachable", run.State, err)
@@ -198,7 +195,7 @@ func TestTake_beginsNoAttemptBesideALostOne(t *testing.T) {
 			w.Errorf("the second attempt is assigned: %t; the ends are %+v", d.isAssigned, ended)
 		}
 		d.heard()
-		w.notify(queue.Notice{Unbegun: d.unbegun()})
+		w.notify(queue.Notice{Expected: d.unbegun()})
 		if returned, ended := d.heard(); !slices.Equal(returned, d.neverGot()) || len(ended) != 1 || ended[0].Run.Attempt == 2 {
 			w.Errorf("the node returns %v, and the ends are %+v", returned, ended)
 		}

@@ -1,12 +1,16 @@
 package manager
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -14,17 +18,61 @@ import (
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 )
 
-func TestTakeCancels_R5_appliesEachOnce(t *testing.T) {
+func TestCancel_W11_mayBeRepeatedAndKeepsItsFirstCanceller(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		cancels := []journal.KeptCancel{{ID: identity.New(), Owner: "alice"}}
-		first := w.start("count", 100, runs.Forever)
-		w.manager.TakeCancels(cancels)
-		later := w.start("count", 1, runs.Forever)
-		w.manager.TakeCancels(cancels)
-		time.Sleep(5 * time.Second)
-		w.is(first, "canceled by far: requested")
-		w.is(later, "ok")
+		w.spawn(w.far, slowToEnd(2*time.Second))
+		run := w.start("tidy", 0, runs.Forever)
+		for _, name := range []string{"bob", "bob", "carol", "carol"} {
+			by := identity.ActorID{Name: name, UUID: identity.New(), Node: w.Node.ID().Node}
+			w.notify(queue.Notice{Cancels: []queue.Cancel{{Run: run.ID, By: by, Reason: "enough"}}})
+			time.Sleep(time.Second)
+		}
+		w.is(run, "canceled by bob@near: enough")
+	})
+}
+
+func TestCancel_W11_laterOneAddsAKill(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		known := func(func(identity.ActorID) bool) ([]identity.NodeID, []identity.ActorID) {
+			return []identity.NodeID{w.far.ID().Node}, nil
+		}
+		stop, err := (&journal.Locator{Bus: queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus, Match: known}).Serve()
+		w.must(err)
+		defer stop()
+		var isKilled atomic.Bool
+		w.spawn(w.far, task("stay", func(ctx context.Context, _ *counter, _ int) (int, error) {
+			select {
+			case <-cluster.Killed(ctx):
+				isKilled.Store(true)
+			case <-time.After(3 * time.Second):
+			}
+			return 0, context.Cause(ctx)
+		}))
+		run := w.start("stay", 0, runs.Forever)
+		for _, kill := range []bool{false, false, true} {
+			w.notify(queue.Notice{Cancels: []queue.Cancel{{Run: run.ID, Kill: kill}}})
+			time.Sleep(time.Second / 2)
+			if isKilled.Load() != kill {
+				w.Errorf("after a cancel with Kill %t, the work is killed: %t", kill, !kill)
+			}
+		}
+	})
+}
+
+func TestCancel_W7_comesWithTheAnswerToAState(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Limits{}, func(w *world) {
+		w.emptyQueue().intercept = func(r queue.Request, a *queue.Answer) error {
+			if x, ok := r.(*queue.Exchange); ok && len(x.States) > 0 {
+				a.Cancels = []queue.Cancel{{Run: x.States[0].Run.ID, Reason: "called lost"}}
+			}
+			return nil
+		}
+		run := w.start("count", 100, runs.Forever)
+		time.Sleep(time.Second)
+		w.is(run, "canceled by far: called lost")
 	})
 }
 
@@ -61,15 +109,15 @@ func TestCancel_isNamedInTheRecordOfItsRun(t *testing.T) {
 	})
 }
 
-func TestTakeCancels_sparesTheRunsThatItDoesNotSelect(t *testing.T) {
+func TestCancel_W11_sparesTheRunsThatItDoesNotName(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		meant, other := w.start("count", 100, runs.Forever), w.start("count", 100, runs.Forever)
-		w.manager.TakeCancels([]journal.KeptCancel{
+		w.notify(queue.Notice{Cancels: []queue.Cancel{
 			{ID: identity.New(), Run: meant.ID},
-			{ID: identity.New(), Owner: "bob"},
-			{ID: identity.New(), Batch: identity.New()},
-		})
+			{ID: identity.New(), Run: identity.New()},
+			{ID: identity.New(), Owner: "alice"},
+		}})
 		time.Sleep(time.Second)
 		w.is(meant, "canceled by far: requested")
 		w.is(other, "running")
@@ -79,7 +127,8 @@ func TestTakeCancels_sparesTheRunsThatItDoesNotSelect(t *testing.T) {
 func TestCancelBatch_endsOnlyTheRunsOfThatBatchAndOwner(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		w.keepHistory()
+		d := w.emptyQueue()
+		d.latency = 100 * time.Millisecond
 		spec := job.Spec{Endpoint: "count", Arg: []byte("100"), Unattended: runs.Forever, Batch: identity.New()}
 		meant, err := w.try(spec)
 		w.must(err)
@@ -87,8 +136,8 @@ func TestCancelBatch_endsOnlyTheRunsOfThatBatchAndOwner(t *testing.T) {
 		w.must(err)
 		single := w.start("count", 100, runs.Forever)
 		got, err := runs.CancelBatch.Call(w.as("alice"), w.service(), runs.BatchCancellation{Batch: spec.Batch, Owner: "alice", Reason: "enough"})
-		if err != nil || got.Runs != 1 || len(got.Unstored) > 0 {
-			w.Errorf("the answer is %+v, %v", got, err)
+		if err != nil || got.Runs != 1 || len(d.ends()) != 1 {
+			w.Errorf("the answer is %+v, %v, and the store has %+v", got, err, d.ends())
 		}
 		w.is(meant, "canceled by alice@near: enough")
 		w.is(ofBob, "running")
@@ -105,35 +154,6 @@ func TestCancelBatch_needsAnID(t *testing.T) {
 			w.Errorf("got %v, want a refusal", err)
 		}
 		w.is(run, "running")
-	})
-}
-
-func TestKeptCancels_areFetchedOnceForOffersInARow(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Limits{}, func(w *world) {
-		w.emptyQueue()
-		receipts := w.keepHistory()
-		for _, owner := range []string{"alice", "bob", "carol"} {
-			w.offerRuns(owner, 1, "count")
-			time.Sleep(fetchCancelsTimeout / 10)
-		}
-		if n := receipts.Load(); n != 1 {
-			w.Errorf("the node asks %d times", n)
-		}
-	})
-}
-
-func TestKeptCancels_areFetchedAgainAfterAFailure(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Limits{}, func(w *world) {
-		w.emptyQueue()
-		run := w.start("count", 100, runs.Forever)
-		w.offerRuns("bob", 1, "count")
-		time.Sleep(fetchCancelsTimeout + 100*time.Millisecond)
-		w.keepHistory(journal.KeptCancel{ID: identity.New(), Run: run.ID})
-		w.offerRuns("carol", 1, "count")
-		time.Sleep(100 * time.Millisecond)
-		w.is(run, "canceled by far: requested")
 	})
 }
 

@@ -26,19 +26,23 @@ type dispatcher struct {
 	latency time.Duration // How long each request takes to arrive.
 
 	mayMismatch bool
+	// intercept may change the answer to a request. An error drops that answer.
+	intercept func(queue.Request, *queue.Answer) error
 
-	mu         sync.Mutex // Guards what follows.
-	waiting    queue.Waiting
-	isAssigned bool
-	returned   []queue.Return
-	ended      []journal.RunRecord
-	renewals   int
-	isAway     bool            // It answers nothing.
-	hasVerdict bool            // It renews no run.
-	delay      time.Duration   // How long the answer to a renewal takes.
-	left       int             // How many more runs it says that it has.
-	retries    bool            // No end is final.
-	requests   []queue.Request // All that it has answered.
+	mu             sync.Mutex // Guards what follows.
+	waiting        queue.Waiting
+	isAssigned     bool
+	returned       []queue.Return
+	ended          []journal.RunRecord
+	renewals       int
+	isAway         bool          // It answers nothing.
+	hasVerdict     bool          // It renews no run.
+	delay          time.Duration // How long the answer to a renewal takes.
+	left           int           // How many more runs it says that it has.
+	retries        bool          // No end is final.
+	session        queue.Session
+	leavesAfterAdd bool            // It is away once it has stored a run.
+	requests       []queue.Request // All that it has answered.
 }
 
 func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
@@ -62,7 +66,11 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 		a.Run = &journal.Run{ID: r.Cancel.Run, State: journal.RunCanceled}
 	}
 	if r, ok := r.(*queue.Add); ok {
-		a.Run = new(r.Queued())
+		a.Run = added(r)
+		d.change(func() { d.isAway = d.isAway || d.leavesAfterAdd })
+	}
+	if d.intercept != nil {
+		err = errors.Join(err, d.intercept(r, &a))
 	}
 	if len(a.Assigned) > 0 {
 		time.Sleep(d.stall)
@@ -70,12 +78,34 @@ func (d *dispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, 
 	return queue.Marshal(a), err
 }
 
+// added returns the run of a as a dispatcher stores it.
+func added(a *queue.Add) *journal.Run {
+	if a.Way != queue.AtNode {
+		return new(a.Queued())
+	}
+	run := a.Record.Run
+	run.To, run.Moves = run.Node, 1
+	return &run
+}
+
+func (d *dispatcher) leave() { d.change(func() { d.isAway = true }) }
+
+func (d *dispatcher) comeBack() { d.change(func() { d.isAway, d.leavesAfterAdd = false, false }) }
+
+// cancels returns the cancels that d has answered so far.
+func (d *dispatcher) cancels() (all []queue.Cancel) {
+	for _, r := range requestsOf[queue.CancelRuns](d) {
+		all = append(all, *r.Cancel)
+	}
+	return all
+}
+
 func (d *dispatcher) exchange(x *queue.Exchange) queue.Answer {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.returned = append(d.returned, x.Returned...)
 	d.ended = append(d.ended, x.Ended...)
-	a := queue.Answer{Left: slices.Repeat([]int{d.left}, len(x.Wants))}
+	a := queue.Answer{Left: slices.Repeat([]int{d.left}, len(x.Wants)), Session: d.session}
 	if d.retries {
 		a.Retried = []identity.UUID{d.run.ID}
 	}
@@ -102,7 +132,7 @@ func (d *dispatcher) change(f func()) {
 
 // neverGot is the return of the run by a node that has not got it.
 func (d *dispatcher) neverGot() []queue.Return {
-	return []queue.Return{{Run: d.run.ID, Version: d.run.Moves, IsBlameless: true}}
+	return []queue.Return{{Run: d.run.ID, Version: d.run.Moves, IsBlameless: true, IsMissing: true}}
 }
 
 func (d *dispatcher) unbegun() []queue.Return {
@@ -208,14 +238,14 @@ func TestTake_takesNoRunForAPoolThatIsBeingRegistered(t *testing.T) {
 	})
 }
 
-func TestTake_returnsNoRunThatItHolds(t *testing.T) {
+func TestTake_W8_returnsNoRunThatItHolds(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.offer("count", 0)
 		time.Sleep(2 * time.Second)
 		lacking := queue.Return{Run: identity.New(), Version: 1}
-		w.notify(queue.Notice{Unbegun: append(d.unbegun(), lacking)})
-		lacking.IsBlameless = true
+		w.notify(queue.Notice{Expected: append(d.unbegun(), lacking)})
+		lacking.IsBlameless, lacking.IsMissing = true, true
 		if returned, _ := d.heard(); !slices.Equal(returned, []queue.Return{lacking}) {
 			w.Errorf("the node returns %v, want only %v", returned, lacking)
 		}
@@ -248,7 +278,7 @@ func TestCancel_R2_waitsForARunThatIsOnItsWay(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.offer("count", 2*time.Second)
 		time.Sleep(1500 * time.Millisecond)
-		if run, err := w.Cancel(w.as("bob"), d.run, "enough"); err != nil || run.Verdict() != "canceled by bob@near: enough" {
+		if run, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: d.run.ID, Reason: "enough"}); err != nil || run.Verdict() != "canceled by bob@near: enough" {
 			w.Errorf("the run is %q, %v", run.Verdict(), err)
 		}
 	})
@@ -258,22 +288,22 @@ func TestNotice_isIgnoredIfAnyPartIsMalformed(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		run := w.start("count", 100, runs.Forever)
-		// Without its malformed run id, this cancel would select all runs of alice.
-		cancel := map[int]any{3: true, 5: "alice"}
+		cancel := map[int]any{3: run.ID, 5: true} // Its owner is malformed.
 		w.manager.receiveNotice("", "", queue.Marshal(map[int]any{3: []any{cancel}}))
 		time.Sleep(time.Second)
 		w.is(run, "running")
 	})
 }
 
-func TestNotice_isIgnoredWhileTheNodeStops(t *testing.T) {
+func TestNotice_W8_isAnsweredWhileTheNodeStopsExceptForItsOffers(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		d := w.emptyQueue()
+		d := w.queueSpec(job.Spec{Endpoint: "count"})
 		w.manager.CancelAll(errors.New("maintenance"))
-		w.notify(queue.Notice{Unbegun: []queue.Return{{Run: identity.New(), Version: 1}}})
-		if n := w.askForStandIns(queue.Selection{Owner: "alice"}); n > 0 || len(d.asked()) > 0 {
-			w.Errorf("the node confirms %d stand-ins, and sends %+v", n, d.asked())
+		w.offerRuns("alice", 1, "count")
+		w.notify(queue.Notice{Expected: d.unbegun()})
+		if returned, _ := d.heard(); !slices.Equal(returned, d.neverGot()) || len(d.wants()) > 0 {
+			w.Errorf("the node returns %v, and wants %+v", returned, d.wants())
 		}
 	})
 }
@@ -287,7 +317,6 @@ func TestTake_splitsEndsThatExceedOneMessage(t *testing.T) {
 			<-release
 			return strings.Repeat("x", size), nil
 		}))
-		w.keepHistory()
 		d := w.offerSpec(job.Spec{Endpoint: "fill", Arg: []byte("0")}, func(d *dispatcher) { d.waiting.Private = false })
 		count := d.MaxPayload()/size + 2
 		for range count - 1 {

@@ -6,8 +6,8 @@
 //
 //	R2  A cancel waits for a run that is on its way to the node. After the cancel
 //	    has returned, the run does not begin.
-//	R9   An end is stored before a client is told. If that takes too long, it is
-//	     synced to the disk instead. Workers never wait for that.
+//	R9  An end is stored before a client is told. If that takes too long, it is
+//	    synced to the disk instead. Workers never wait for that.
 //	R10 With a state directory, a run is noted there before its work begins.
 //	R11 Its end stays there until the store has the whole record. A snooze stays
 //	    with its request, so that a successor can queue the run again.
@@ -56,8 +56,9 @@
 //
 // Five parts change together with the state of a run, and so share the manager's lock:
 //
-//   - The consumer (consumer.go) sends all facts to the dispatcher, and takes runs from the queue. It reserves workers first (reserver.go), and then starts or
-//     returns the runs that it gets (assignment.go). Short runs may come before their workers (prefetch.go).
+//   - The consumer (consumer.go) sends all facts to the dispatcher, and takes runs from the queue. It reserves workers
+//     first (reserver.go), and then starts or returns the runs that it gets (assignment.go).
+//     Short runs may come before their workers (prefetch.go).
 //   - The outbox (outbox.go) keeps each run on disk until the store has its end.
 //   - The leaseTable (lease.go) renews leases.
 //   - The outputCache (output.go) decides which output stays in memory.

@@ -11,6 +11,13 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
+// endPrivately returns a run that has ended with a result which only the node has.
+func (w *world) endPrivately() journal.Run {
+	d := w.offer("fill", 0)
+	time.Sleep(time.Second)
+	return d.run
+}
+
 func TestDrain_keepsAnUnreadResultAlthoughASingletonFailsAtItsEnd(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
@@ -21,7 +28,7 @@ func TestDrain_keepsAnUnreadResultAlthoughASingletonFailsAtItsEnd(t *testing.T) 
 			return errors.New("the disk is full")
 		})
 		<-holds
-		w.start("fill", journal.MaxRecordResult, runs.Forever)
+		w.endPrivately()
 		begun := time.Now()
 		if err := w.manager.Drain(w.Context()); !errors.As(err, new(*cluster.EndError)) || time.Since(begun) < keepUnread/2 {
 			w.Errorf("the drain returned %v after %v, want the failure after %v", err, time.Since(begun), keepUnread)

@@ -27,8 +27,8 @@ func FuzzNotice_leavesTheManagerWorking(f *testing.F) {
 	id := identity.UUID{15: 1}
 	for _, n := range []queue.Notice{
 		{Offers: []queue.Offer{{Subqueue: queue.Subqueue{Actor: "math", Owner: "alice"}, Runs: 2, Endpoints: []string{"sleep"}}}},
-		{Unbegun: []queue.Return{{Run: id, Version: 1}}, Cancels: []queue.Cancel{{ID: id, Owner: "alice", Reason: "why"}}},
-		{StandIn: &queue.Selection{Run: id, Owner: "alice"}},
+		{Expected: []queue.Return{{Run: id, Version: 1}}, Cancels: []queue.Cancel{{ID: id, Run: id, Reason: "why"}}},
+		{AsksPosition: true},
 	} {
 		f.Add(queue.Marshal(n))
 	}
@@ -49,7 +49,7 @@ func FuzzNotice_leavesTheManagerWorking(f *testing.F) {
 	})
 }
 
-// A cannedDispatcher gives one answer to the first request for runs, and empty answers otherwise.
+// A cannedDispatcher gives one answer to the first request for runs, and has no runs otherwise.
 type cannedDispatcher struct {
 	journal.Bus
 	answer chan []byte
@@ -57,6 +57,9 @@ type cannedDispatcher struct {
 
 func (d cannedDispatcher) Request(_ context.Context, _ string, data []byte) ([]byte, error) {
 	r, _, err := queue.DecodeRequest(data)
+	if add, ok := r.(*queue.Add); ok {
+		return queue.Marshal(queue.Answer{Run: added(add)}), nil
+	}
 	x, ok := r.(*queue.Exchange)
 	if !ok {
 		return queue.Marshal(queue.Answer{}), err
@@ -80,6 +83,7 @@ func FuzzAnswer_leavesTheManagerWorking(f *testing.F) {
 		f.Add(queue.Marshal(queue.Answer{Assigned: []queue.Assignment{given, given}, Left: []int{-1, 2}}))
 	}
 	f.Add(queue.Marshal(queue.Answer{Assigned: []queue.Assignment{{Want: 1}, {Want: -1}}, Unbegun: []queue.Return{{Run: id}}}))
+	f.Add(queue.Marshal(queue.Answer{Cancels: []queue.Cancel{{Run: id}}, Session: queue.Session{Visit: 1, Rollback: 1}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if queue.Unmarshal(data, new(queue.Answer)) != nil {
 			return

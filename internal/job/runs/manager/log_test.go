@@ -27,6 +27,7 @@ func (w *world) withLogs(dir string, limits Limits) (stop func()) {
 		w.Fatal(err)
 	}
 	w.far = w.cluster.Node("far")
+	w.emptyQueue()
 	m, err := New(w.far, limits, log, WithLogs(logs))
 	if err != nil {
 		w.Fatal(err)

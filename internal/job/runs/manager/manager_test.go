@@ -22,11 +22,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/runproto/runopt"
 	"github.com/tandem-actors/tandem/internal/simcluster"
 	"github.com/tandem-actors/tandem/internal/testkit"
-	"github.com/tandem-actors/tandem/transport"
 	"github.com/tandem-actors/tandem/worker"
 )
 
-// A world has a node that works and keeps runs, and another for clients. Its time is virtual.
+// A world has a node that works and keeps runs, and another for clients. Its time is virtual. Only the first has a
+// dispatcher.
 type world struct {
 	*testing.T
 	runs.Client
@@ -89,6 +89,7 @@ var endpoints = []cluster.Endpoint{
 func inWorld(t *testing.T, limits Limits, f func(w *world), options ...Option) {
 	simcluster.Test(t, simcluster.Options{}, func(t *testing.T, c *simcluster.Cluster) {
 		w := &world{T: t, Client: runs.Client{Node: c.Node("near")}, cluster: c, far: c.Node("far")}
+		w.emptyQueue()
 		var err error
 		if w.manager, err = New(w.far, limits, slog.New(slog.DiscardHandler), options...); err != nil {
 			t.Fatal(err)
@@ -361,11 +362,11 @@ func TestManager_drainsWithItsNode(t *testing.T) {
 	})
 }
 
-// A node that drains stays for a result that is too large for the history, until a client has it or a minute is over.
+// A node that drains stays for a result that stays out of the history, until a client has it or a minute is over.
 func TestManager_drainWaitsForUnreadResult(t *testing.T) {
 	for wait, want := range map[time.Duration]time.Duration{20 * time.Second: 20 * time.Second, time.Hour: keepUnread} {
 		inWorld(t, Limits{}, func(w *world) {
-			run, begun := w.start("fill", journal.MaxRecordResult, runs.Forever), time.Now()
+			run, begun := w.endPrivately(), time.Now()
 			defer time.AfterFunc(wait, func() { w.is(run, "ok") }).Stop()
 			if err := w.manager.Drain(w.Context()); err != nil || time.Since(begun).Round(10*time.Second) != want {
 				w.Errorf("the drain has taken %v, want %v; %v", time.Since(begun), want, err)
@@ -374,18 +375,21 @@ func TestManager_drainWaitsForUnreadResult(t *testing.T) {
 	}
 }
 
-// No registrar of this cluster stores records, so even a small result exists only on the node.
+// The dispatcher is away, so even a small result exists only on the node.
 func TestManager_drainWaitsForResultThatNoRegistrarHas(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
-		run, begun := w.start("fill", 1, runs.Forever), time.Now()
-		defer time.AfterFunc(20*time.Second, func() { w.is(run, "ok") }).Stop()
+		d := w.emptyQueue()
+		d.leavesAfterAdd = true
+		w.start("fill", 1, runs.Forever)
+		begun := time.Now()
+		defer time.AfterFunc(20*time.Second, d.comeBack).Stop()
 		if err := w.manager.Drain(w.Context()); err != nil || time.Since(begun).Round(10*time.Second) != 20*time.Second {
-			w.Errorf("the drain has taken %v, and the result was read after 20s; %v", time.Since(begun), err)
+			w.Errorf("the drain has taken %v, and the result was stored after 20s; %v", time.Since(begun), err)
 		}
 	})
 }
 
-// Registrars store what a node lists, so a list may say no more than a record.
+// Registrars show what a node lists, so a list may say no more than a record.
 func TestManager_listsNoFailureTextOfPrivateRun(t *testing.T) {
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.offer("burst", 0)
@@ -403,44 +407,17 @@ func TestManager_listsNoFailureTextOfPrivateRun(t *testing.T) {
 	})
 }
 
-// The work has begun when a start waits for a registrar. If the client's time is up meanwhile, the work must end.
+// The work has begun when a start waits for the store to have that. If the client's time is up meanwhile, the work must end.
 func TestStart_leavesNoWorkBehindItsDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		must := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		bus := transport.NewMemory().Attach()
-		_, err := bus.Subscribe("tandem.default.events.*", "", func(string, string, []byte) {}) // It never answers.
-		must(err)
-		n, err := cluster.Start(t.Context(), cluster.Config{Bus: bus})
-		must(err)
-		defer n.Close()
-		m, err := New(n, Limits{}, slog.New(slog.DiscardHandler))
-		must(err)
-		defer m.Wait()
-		defer m.Stop(errors.New("the test is over"))
-		must(n.Internal(door.Key{}).Offer("math", endpoints...)) // Unlike an actor, it needs no registrar.
-		p := n.Internal(door.Key{}).Service(n.ID().Node, "math")
-
-		ctx, stop := context.WithTimeout(n.Internal(door.Key{}).As(t.Context(), "alice", identity.New()), 100*time.Millisecond)
+	inWorld(t, Limits{}, func(w *world) {
+		d := w.emptyQueue()
+		d.leavesAfterAdd = true
+		ctx, stop := context.WithTimeout(w.as("alice"), 100*time.Millisecond)
 		defer stop()
-		_, err = m.start(ctx, runs.StartRequest{ID: identity.New(), Actor: p.ID(), Spec: job.Spec{Endpoint: "count", Arg: []byte("1000"), Unattended: runs.Forever}})
+		run, err := w.manager.start(ctx, w.request("count", 1000))
 		synctest.Wait()
-		if !errors.Is(err, context.DeadlineExceeded) || n.Stats().Tasks != 0 {
-			t.Errorf("the start returns %v, and %d tasks run", err, n.Stats().Tasks)
-		}
-	})
-}
-
-func TestStart_R7_acceptsARunOfABatchOnlyIfItIsListed(t *testing.T) {
-	t.Parallel()
-	inWorld(t, Limits{}, func(w *world) { // Its registrar lists no runs.
-		spec := job.Spec{Endpoint: "count", Arg: []byte("100"), Unattended: runs.Forever, Batch: identity.New()}
-		if _, err := w.try(spec); !errors.As(err, new(*runs.UnconfirmedError)) {
-			w.Errorf("the start ends with %v", err)
+		if !errors.Is(err, context.DeadlineExceeded) || run.Begun.IsZero() || w.far.Stats().Tasks != 0 {
+			w.Errorf("the start returns %+v, %v, and %d tasks run", run, err, w.far.Stats().Tasks)
 		}
 	})
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/tandem-actors/tandem/internal/journal"
 )
 
-// Registrars take a run that its node lacks for lost, and clients would not find it in the queue yet.
+// Lists show a run that its node lacks as unknown, and clients would not find it in the queue yet.
 func TestMismatch_staysListedUntilTheDispatcherHasTheRunBack(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.offerSpec(job.Spec{Endpoint: "sleep", Arg: []byte(`"one"`)}, func(d *dispatcher) { d.mayMismatch, d.stall = true, time.Second })
-		time.Sleep(1500 * time.Millisecond) // The assignment is on its way.
+		time.Sleep(time.Second / 2) // The assignment is on its way.
 		d.change(func() { d.isAway = true })
 		d.heard()
 		ids := []identity.UUID{d.run.ID}
@@ -58,7 +58,7 @@ func TestCancel_missesAReturnedRunOnlyOnceTheQueueHasIt(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.offer("full", time.Second)
-		time.Sleep(1500 * time.Millisecond) // The assignment is on its way.
+		time.Sleep(time.Second / 2) // The assignment is on its way.
 		d.change(func() { d.isAway = true })
 		time.Sleep(2 * time.Second)
 		time.AfterFunc(time.Second, func() { d.change(func() { d.isAway = false }) })

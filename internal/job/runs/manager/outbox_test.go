@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -101,7 +102,7 @@ func TestNotes_R11_keepAnEndUntilItIsStored(t *testing.T) {
 	})
 }
 
-func TestNotes_R11_keepEndsThatTheJournalHasDropped(t *testing.T) {
+func TestNotes_R11_keepLargeEndsAndKeepOutFurtherRuns(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{Memory: 1 << 20}, func(w *world, _ func() *notes.Left) {
 		d := w.offerSpec(job.Spec{Endpoint: "count"}, func(d *dispatcher) { d.isAway, d.isAssigned = true, true })
@@ -109,7 +110,7 @@ func TestNotes_R11_keepEndsThatTheJournalHasDropped(t *testing.T) {
 		result := make([]byte, journal.MaxRecordResult)
 		w.manager.mu.Lock()
 		for range ends {
-			w.manager.outbox.addEnd(journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result}, nil)
+			w.manager.consumer.addEnd(nil, journal.RunRecord{Run: journal.Run{ID: identity.New(), State: journal.RunOK}, Result: result})
 		}
 		w.manager.mu.Unlock()
 		d.heard()
@@ -118,23 +119,40 @@ func TestNotes_R11_keepEndsThatTheJournalHasDropped(t *testing.T) {
 			w.Errorf("with full notes, a start gets %v", err)
 		}
 		d.change(func() { d.isAway = false })
-		if _, ended := d.heard(); len(ended) != ends || w.manager.outbox.notes.Size() > 0 {
+		_, ended := d.heard()
+		ended = slices.DeleteFunc(ended, func(end journal.RunRecord) bool { return end.Partial })
+		if len(ended) != ends || w.manager.outbox.notes.Size() > 0 {
 			w.Errorf("the store has %d of %d ends, and the notes have %d bytes", len(ended), ends, w.manager.outbox.notes.Size())
 		}
 	})
 }
 
-func TestNotes_doNotGrowInAClusterWithoutAStore(t *testing.T) {
+func TestNotes_W1_haveNothingOfAStartWithoutADispatcher(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
-		w.start("sleep", 1, runs.Forever)
-		time.Sleep(5 * time.Minute)
-		if len(onDisk().Ends) != 1 {
-			w.Error("the end is gone, although the registrar may still be opening its store")
+		w.emptyQueue().leave()
+		_, err := w.try(job.Spec{Endpoint: "sleep", Arg: []byte("1")})
+		time.Sleep(time.Second)
+		if left := onDisk(); err == nil || len(left.Ends)+len(left.Begun) > 0 {
+			w.Errorf("the start gets %v, and the notes have %+v", err, left)
 		}
-		time.Sleep(10 * time.Minute)
-		if ends := onDisk().Ends; len(ends) > 0 {
-			w.Errorf("the notes have %+v", ends)
+	})
+}
+
+func TestNotes_R11_keepALargeEndUntilItIsStoredWhole(t *testing.T) {
+	t.Parallel()
+	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		d := w.emptyQueue()
+		takeWhole := d.dropWholeEnds()
+		w.start("fill", maxEndSize, runs.Forever)
+		d.heard()
+		if ends := onDisk().Ends; len(ends) != 1 || len(ends[0].Result) < maxEndSize {
+			w.Errorf("the notes have %d ends, and lack the result", len(ends))
+		}
+		takeWhole()
+		d.heard()
+		if left := onDisk(); len(left.Ends)+len(left.Begun) > 0 {
+			w.Errorf("in the end, the notes have %d ends and %d begins", len(left.Ends), len(left.Begun))
 		}
 	})
 }
@@ -162,7 +180,7 @@ func TestNotes_R11_keepAResultAfterALateCancel(t *testing.T) {
 		d := w.offerSpec(job.Spec{Endpoint: "fill", Arg: []byte(strconv.Itoa(maxEndSize))}, func(d *dispatcher) {
 			d.waiting.Private, d.stall = false, time.Second
 		})
-		time.Sleep(1500 * time.Millisecond) // The assignment is on its way.
+		time.Sleep(time.Second / 2) // The assignment is on its way.
 		d.change(func() { d.isAway = true })
 		time.Sleep(2 * time.Second)
 		_, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: d.run.ID})
@@ -176,17 +194,16 @@ func TestNotes_R11_keepAResultAfterALateCancel(t *testing.T) {
 func TestNotes_R11_keepEndsThroughALongOutage(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
+		w.emptyQueue().leavesAfterAdd = true
 		w.start("sleep", 0, runs.Forever)
-		w.cluster.Partition(w.far)
-		w.manager.outbox.probeStore(w.Context(), &storeProbes{misses: maxMisses})
-		time.Sleep(time.Second)
+		time.Sleep(keepEnded + time.Minute)
 		if len(onDisk().Ends) != 1 {
-			w.Error("the end is gone, although the node cannot tell whether there is a store")
+			w.Error("the end is gone, although the store lacks it")
 		}
 	})
 }
 
-func TestNotes_describeOnlyRunsThatTheStoreMayLack(t *testing.T) {
+func TestNotes_haveOnlyTheIDsOfOpenRuns(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{}, func(w *world, onDisk func() *notes.Left) {
 		d := w.offer("count", 0)
@@ -196,8 +213,8 @@ func TestNotes_describeOnlyRunsThatTheStoreMayLack(t *testing.T) {
 		if record, ok := begun[d.run.ID]; !ok || record != nil {
 			w.Errorf("the queued run is noted: %t, with %+v; want only its id", ok, record)
 		}
-		if record := begun[direct.ID]; record == nil || record.Run.By != "alice" {
-			w.Errorf("the other run is noted with %+v", record)
+		if record, ok := begun[direct.ID]; !ok || record != nil {
+			w.Errorf("the other run is noted: %t, with %+v; want only its id", ok, record)
 		}
 	})
 }
@@ -214,13 +231,16 @@ func TestNotes_stopTheTakingOfRunsWhenFull(t *testing.T) {
 	})
 }
 
-func TestManager_probesNoStoreWithoutNotesOrLeases(t *testing.T) {
+func TestManager_sendsNothingWhileItHasNoNews(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		d := w.emptyQueue()
 		w.start("sleep", 0, runs.Forever)
-		time.Sleep(2 * time.Second)
-		if got := d.asked(); len(got) > 0 {
+		w.start("sleep", 1000, runs.Forever)
+		d.heard()
+		before := len(d.asked())
+		d.heard()
+		if got := d.asked()[before:]; len(got) > 0 {
 			w.Errorf("the dispatcher gets %+v", got)
 		}
 	})

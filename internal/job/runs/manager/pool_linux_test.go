@@ -30,7 +30,7 @@ func withPool(t *testing.T, f func(w *world), options ...Option) {
 	w.must(err)
 	defer p.Close(t.Context())
 	w.spawn(n, p.Endpoints()...)
-	w.keepHistory()
+	w.emptyQueue()
 	pools := map[identity.UUID]*pool.Pool{w.actor.ID().UUID: p}
 	options = append(options, WithPools(func(id identity.UUID) *pool.Pool { return pools[id] }))
 	w.manager, err = New(n, Limits{}, slog.New(slog.DiscardHandler), options...)
@@ -61,6 +61,20 @@ func TestPool_runsAProgramWithALeaseAndATimeout(t *testing.T) {
 		if got, end := w.transcript(w.Context(), run, runs.View{}); got != "hello" || end.Run.State != journal.RunOK {
 			w.Errorf("got %q, then %s", got, end.Run.Verdict())
 		}
+	})
+}
+
+func TestPrefetch_freesNoWorkerForTheEndOfARunThatBypassesTheQueue(t *testing.T) {
+	t.Parallel()
+	withPool(t, func(w *world) {
+		p, c := w.manager.actors.pool(w.actor.ID().UUID), w.manager.consumer
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.ended = []ended{{}}
+		if c.prefetch.hasFreeWorker(p, p.Capacity()) {
+			w.Error("a full pool has a free worker")
+		}
+		c.ended = nil
 	})
 }
 

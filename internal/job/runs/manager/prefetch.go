@@ -53,7 +53,10 @@ func (pf *prefetcher) addWants(req *request) {
 	asked := 0
 	for i := range c.ended {
 		s := c.ended[i].reserver
-		if s == nil || len(s.prefetched.successes) == 0 || s.offer.Runs == 0 || !s.isActive() {
+		if s == nil { // The run has bypassed the queue.
+			continue
+		}
+		if len(s.prefetched.successes) == 0 || s.offer.Runs == 0 || !s.isActive() {
 			continue
 		}
 		want := slices.Index(req.reservers, s)

@@ -47,6 +47,9 @@ func (b *backlog) Request(_ context.Context, _ string, data []byte) ([]byte, err
 	if x, ok := r.(*queue.Exchange); ok {
 		b.exchange(x, &a)
 	}
+	if add, ok := r.(*queue.Add); ok {
+		a.Run = added(add)
+	}
 	return queue.Marshal(a), err
 }
 
@@ -91,7 +94,6 @@ func (b *backlog) after(d time.Duration) (backlogCounts, journal.Run) {
 
 // offerBacklog offers the runs of b to an endpoint with the limit 1, and waits for the first to begin.
 func (w *world) offerBacklog(b *backlog) *backlog {
-	w.keepHistory()
 	var working atomic.Int64
 	w.spawn(w.far, cluster.Func[int, int]("nap").Serve(func(ctx context.Context, ms int) (int, error) {
 		b.begun.Add(1)
@@ -205,7 +207,7 @@ func TestPrefetch_R18_cancelNeedsNoWorker(t *testing.T) {
 	t.Parallel()
 	behindLongRun(t, func(w *world, b *backlog, waiting int) {
 		_, last := b.after(0)
-		if run, err := w.Cancel(w.as("bob"), last, "enough"); err != nil || run.Verdict() != "canceled by bob@near: enough" {
+		if run, err := runs.CancelRun.Call(w.as("bob"), w.service(), runs.Cancellation{ID: last.ID, Reason: "enough"}); err != nil || run.Verdict() != "canceled by bob@near: enough" {
 			w.Errorf("the run is %q, %v", run.Verdict(), err)
 		}
 		if got, _ := b.after(50 * time.Millisecond); got.returned > 0 {

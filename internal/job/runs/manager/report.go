@@ -16,7 +16,7 @@ const (
 	briefRun     = 20 * time.Millisecond // The begin of a shorter run from the queue is not reported.
 )
 
-// describe sets the id, the record and the client-visible fields of the new run r, except for its state. The summary of
+// describe sets the id, the record and the client-visible fields of the new run r, which has not begun. The summary of
 // the arguments stays only in the record, because it is private to the run's owner and to admins.
 func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
 	r.id = s.ID
@@ -26,7 +26,7 @@ func (m *Manager) describe(r *run, s *runs.StartRequest, by string) {
 		r.largeArgs = &s.Spec
 	}
 	r.Run = r.record.Run
-	r.Run.Node = m.node.ID().Node
+	r.Run.Node, r.Run.State = m.node.ID().Node, journal.RunQueued
 	// Kept tells clients that the node has the run's output.
 	r.Run.Kept = true
 	r.Run.Summary = ""
@@ -90,8 +90,11 @@ func (m *Manager) report(r *run) {
 // stateOf returns what the dispatcher may lack about the attempt id on this node, if that has begun. An end is among that only
 // after the dispatcher has confirmed it, and then lacks the result and the output. m.mu is held.
 func (m *Manager) stateOf(id identity.UUID) (_ journal.RunRecord, ok bool) {
-	switch r := m.all[id]; {
-	case r == nil:
+	r := m.all[id]
+	if r == nil {
+		return journal.RunRecord{}, false
+	}
+	switch {
 	case r.state == running:
 		return r.currentRecord(), true
 	case r.Run.IsOver() && !m.consumer.holds(id):

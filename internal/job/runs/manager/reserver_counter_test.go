@@ -23,7 +23,6 @@ func napper(begun *atomic.Int64) cluster.Endpoint {
 
 // offerNaps offers runs of alice to the actor of w. They allow no prefetch.
 func (w *world) offerNaps(all []int) *backlog {
-	w.keepHistory()
 	q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 	b := &backlog{Bus: q.Bus, waiting: map[string][]int{"alice": all}, forbidden: "alice"}
 	q.Bus = b
@@ -71,22 +70,28 @@ func TestCounter_takesTurnsWithDirectStarts(t *testing.T) {
 	})
 }
 
-func TestCounter_leavesTheLaneToOthersWhileTheDispatcherIsSilent(t *testing.T) {
+func TestCounter_leavesTheLaneToOthersWhileAnExchangeIsUnanswered(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
 		w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(2))
 		d := w.emptyQueue()
-		d.latency = time.Minute
-		w.keepHistory()
+		var hasAnswered atomic.Bool
+		d.intercept = func(r queue.Request, _ *queue.Answer) error {
+			if x, ok := r.(*queue.Exchange); ok && len(x.Wants) > 0 {
+				time.Sleep(time.Minute)
+				hasAnswered.Store(true)
+			}
+			return nil
+		}
 		w.offerRuns("alice", 1, "nap")
 		time.Sleep(holdLasts)
 		w.offerRuns("bob", 1, "nap") // No request can ask for its place.
 		time.Sleep(holdLasts / 2)
 		w.start("nap", 1, runs.Forever)
-		if len(d.asked()) > 0 {
-			w.Error("the start has waited for the dispatcher")
+		if hasAnswered.Load() {
+			w.Error("the start has waited for the exchange")
 		}
-		time.Sleep(2 * d.latency)
+		time.Sleep(2 * time.Minute)
 	})
 }
 

@@ -43,7 +43,6 @@ func TestSeek_asksForARunAsSoonAsItsActorHasAWorker(t *testing.T) {
 	byBegun := func(a, b journal.Run) int { return a.Begun.Compare(b.Begun) }
 	for _, wait := range []time.Duration{0, 2 * time.Second} {
 		inWorld(t, Limits{}, func(w *world) {
-			w.keepHistory()
 			w.spawn(w.far, endpoints[0].WithLimit(1))
 			busy := 0
 			if wait > 0 {

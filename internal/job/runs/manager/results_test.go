@@ -76,8 +76,6 @@ func TestResults_R20_areStoredBeforeTheEndWhileTheNodeStops(t *testing.T) {
 func TestResults_R20_holdUpNoDrain(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		w.keepHistory()
-		w.emptyQueue()
 		_, err := w.try(largeFill)
 		w.must(err)
 		begun := time.Now()
@@ -90,8 +88,7 @@ func TestResults_R20_holdUpNoDrain(t *testing.T) {
 // endWhileAway lets a run end with a large result while the dispatcher is away.
 func (w *world) endWhileAway() *dispatcher {
 	d := w.emptyQueue()
-	w.must(w.manager.dispatcher.Find(w.Context()))
-	d.change(func() { d.isAway = true })
+	d.leavesAfterAdd = true
 	_, err := w.try(largeFill)
 	w.must(err)
 	time.Sleep(time.Minute)
@@ -106,7 +103,7 @@ func TestResults_R20_waitForTheServersAndKeepOutFurtherRuns(t *testing.T) {
 			w.Errorf("a further run gets %v, want a refusal", err)
 		}
 		time.Sleep(2 * keepEnded)
-		d.change(func() { d.isAway = false })
+		d.comeBack()
 		time.Sleep(time.Minute)
 		if len(requestsOf[*queue.Piece](d)) == 0 {
 			w.Error("the result is not stored")

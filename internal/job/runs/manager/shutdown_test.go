@@ -122,7 +122,7 @@ func TestStop_R21_repeatsAnOverdueRunUnlessItWasStoppedBefore(t *testing.T) {
 func TestDrain_waitsUntilTheLastReaderLeaves(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		run := w.start("fill", 1, runs.Forever)
+		run := w.endPrivately()
 		var hasRead atomic.Bool
 		var wg sync.WaitGroup
 		defer wg.Wait()

@@ -38,6 +38,17 @@ func (w *world) watchTails() func(time.Duration) []runs.Tail {
 	}
 }
 
+// confirmTails confirms the tails of the node from now on, like a registrar that has a store.
+func (w *world) confirmTails() {
+	bus := queue.ClientOf(w.Node.Internal(door.Key{}).Journal()).Bus
+	_, err := bus.Subscribe("tandem.*.events."+w.far.ID().Node.UUID.String(), "", func(_, reply string, _ []byte) {
+		if reply != "" {
+			_ = bus.Publish(reply, "", nil)
+		}
+	})
+	w.must(err)
+}
+
 func TestTails_R17_areSentUntilStoredAndRemovedAtTheEnd(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
@@ -48,7 +59,7 @@ func TestTails_R17_areSentUntilStoredAndRemovedAtTheEnd(t *testing.T) {
 		if got := within(minTailPause); len(got) != 1 || got[0].Output.Frames != 0 || !bytes.Contains(got[0].Log.Data, []byte("epoch 1")) {
 			w.Errorf("at first, the node sends %+v", got)
 		}
-		w.keepHistory()
+		w.confirmTails()
 		if got := within(30 * time.Second); len(got) != 1 {
 			w.Errorf("once a registrar answers, the node sends %+v, want the tail once more", got)
 		}
@@ -78,7 +89,7 @@ func TestTails_R17_areNotSentOfPrivateRuns(t *testing.T) {
 func TestTails_takeTurnsWithinTheLimitOfTheNode(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{}, func(w *world) {
-		w.keepHistory()
+		w.confirmTails()
 		within := w.watchTails()
 		var all []journal.Run
 		for range 12 {
@@ -109,7 +120,7 @@ func TestTails_takeTurnsWithinTheLimitOfTheNode(t *testing.T) {
 func TestTails_R17_areNotReplacedByOutputThatMemoryHasLost(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Limits{Memory: 64 << 10}, func(w *world) {
-		w.keepHistory()
+		w.confirmTails()
 		within := w.watchTails()
 		run := w.start("sleep", 60, runs.Forever)
 		w.print(run, "epoch 1\n")

@@ -20,7 +20,6 @@ const (
 // runs take from ms to ms+9 milliseconds, so that some end during each exchange and reserve their places again.
 func (w *world) offerLongBacklog(perAnswer, ms int) *backlog {
 	w.spawn(w.far, napper(new(atomic.Int64)).WithLimit(wideLimit))
-	w.keepHistory()
 	q := queue.ClientOf(w.far.Internal(door.Key{}).Journal())
 	all := naps(longBacklog, ms)
 	for i := range all {

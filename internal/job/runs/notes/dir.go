@@ -84,7 +84,7 @@ type Left struct {
 	Ends       []journal.RunRecord
 	Requeues   map[identity.UUID]*queue.Requeue     // For those of Ends that are snoozes.
 	Results    []*queue.Content                     // Those of [File.LeaveResults].
-	Begun      map[identity.UUID]*journal.RunRecord // The runs without an end, as [File.Begin] has got them.
+	Begun      map[identity.UUID]*journal.RunRecord // The runs without an end. A record is nil unless the store may lack its run.
 
 	realm, cluster string // Those of its Config.
 	isOfEarlier    bool   // Its cluster is one that the machine has left, and may still need the file.

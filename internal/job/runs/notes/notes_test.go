@@ -49,7 +49,7 @@ func TestFile_N5_staysSmallAndLocked(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir()
 	f := create(dirAt(path))
-	f.Begin(identity.New(), nil)
+	f.Begin(identity.New())
 	f.End(endOf(3), nil)
 	for range 100 {
 		end := endOf(100 << 10)
@@ -134,7 +134,7 @@ func TestFile_N1_outlastsAFullDisk(t *testing.T) {
 			d.sync = func(*os.File) error { return map[bool]error{true: syscall.ENOSPC}[isFull.Load()] }
 			f := create(d)
 			isFull.Store(true)
-			f.Begin(identity.New(), nil)
+			f.Begin(identity.New())
 			f.End(endOf(1), nil)
 			f.AwaitWrite(t.Context(), time.Hour) // The work goes on.
 			synctest.Wait()
@@ -200,7 +200,7 @@ func TestFile_N1_aShortWriteNeverLooksWhole(t *testing.T) {
 	f.stop() // Nothing repairs the file.
 	f.wg.Wait()
 	for _, id := range []identity.UUID{{1}, {2}} { // Their notes end with a zero, as a file does that is extended.
-		f.Begin(id, nil)
+		f.Begin(id)
 		f.write()
 	}
 	f.crash()
@@ -209,18 +209,14 @@ func TestFile_N1_aShortWriteNeverLooksWhole(t *testing.T) {
 	}
 }
 
-func TestFile_syncsAWithdrawal(t *testing.T) {
+func TestDir_findsTheRecordOfABegunRun(t *testing.T) {
 	t.Parallel()
-	var syncs atomic.Int32
 	d := dirAt(t.TempDir())
-	d.sync = func(*os.File) error { syncs.Add(1); return nil }
-	f := create(d)
-	defer f.Close(Settled)
-	syncs.Store(0)
-	f.Withdraw(identity.New())
-	f.AwaitSync(t.Context())
-	if syncs.Load() == 0 {
-		t.Error("the note is not synced")
+	f, id := create(d), identity.New()
+	f.add(note{Kind: begun, Run: id, Record: &journal.RunRecord{Run: journal.Run{ID: id, By: "alice"}}})
+	f.Close(Unfinished)
+	if l := only(t, dirAt(d.cfg.Path)); len(l.Ends) > 0 || l.Begun[id] == nil || l.Begun[id].Run.By != "alice" {
+		t.Errorf("the notes have %+v", l)
 	}
 }
 
@@ -306,7 +302,7 @@ func TestGather_sharesOneWriteButHoldsBackNoEnd(t *testing.T) {
 		}
 		f.Gather(func() {
 			for range 3 {
-				f.Begin(identity.New(), nil)
+				f.Begin(identity.New())
 				hasWritten(0, "after a begin")
 			}
 		})
@@ -328,7 +324,7 @@ func TestAwaitWrite_givesUpOnASlowDisk(t *testing.T) {
 		}
 		f := create(d)
 		defer f.crash()
-		f.Begin(identity.New(), nil)
+		f.Begin(identity.New())
 		if err := f.AwaitWrite(t.Context(), time.Second); !errors.Is(err, ErrSlow) {
 			t.Errorf("a short wait: %v, want ErrSlow", err)
 		}

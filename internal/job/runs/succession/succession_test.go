@@ -4,10 +4,13 @@ package succession
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +28,7 @@ import (
 var quiet = slog.New(slog.DiscardHandler)
 
 // A scene has the notes of a crashed node, and is the bus of its successors. Run 1 has ended, 2 has begun, 3 was only
-// assigned, and 4 has begun without the queue.
+// assigned, and 4 has begun before it was stored.
 type scene struct {
 	journal.Bus
 	t       *testing.T
@@ -51,11 +54,30 @@ func inScene(t *testing.T, test func(s *scene)) {
 		s := &scene{t: t, path: t.TempDir(), answers: 1000, log: quiet}
 		f := Begin(t.Context(), notes.Config{Path: s.path}, quiet).CreateNotes(crashed)
 		f.End(&journal.RunRecord{Run: journal.Run{ID: identity.UUID{1}, State: journal.RunOK}}, nil)
-		f.Begin(identity.UUID{2}, nil)
-		f.Begin(identity.UUID{4}, &journal.RunRecord{Run: journal.Run{ID: identity.UUID{4}}})
+		f.Begin(identity.UUID{2})
 		f.Close(notes.Unfinished)
+		s.noteWithRecord(identity.UUID{4})
 		test(s)
 	})
+}
+
+// noteWithRecord adds the note of a begun run that has its record, which only stored notes have.
+func (s *scene) noteWithRecord(id identity.UUID) {
+	body := queue.Marshal(map[int]any{1: 1, 2: id, 3: journal.RunRecord{Run: journal.Run{ID: id}}})
+	frame := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
+	frame = binary.BigEndian.AppendUint32(frame, crc32.ChecksumIEEE(body))
+	files, err := os.ReadDir(s.path)
+	if err != nil || len(files) != 1 {
+		s.t.Fatalf("the notes are %v, %v", files, err)
+	}
+	f, err := os.OpenFile(filepath.Join(s.path, files[0].Name()), os.O_WRONLY|os.O_APPEND, 0)
+	if err == nil {
+		_, err = f.Write(append(frame, body...))
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func (*scene) MaxPayload() int { return 1 << 20 }
@@ -201,7 +223,7 @@ func TestSuccessor_S5_tellsAnotherClusterFromAnotherAddress(t *testing.T) {
 func (s *scene) stoppedAfter(note func(*notes.File)) {
 	s.path = s.t.TempDir()
 	f := Begin(s.t.Context(), notes.Config{Path: s.path}, quiet).CreateNotes(crashed)
-	f.Begin(identity.UUID{2}, nil)
+	f.Begin(identity.UUID{2})
 	note(f)
 	if err := f.Close(notes.Stopped); err != nil {
 		s.t.Fatal(err)
