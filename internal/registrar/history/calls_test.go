@@ -43,7 +43,7 @@ func TestCalls_C1_areFoundOnlyOnRequest(t *testing.T) {
 		gate, pool := w.node("gate"), w.node("pool")
 		root := identity.New()
 		parent := pool.keep(journal.Run{ID: identity.New(), State: journal.RunOK, Ancestors: journal.Lineage("").With(root)})
-		pool.Report(journal.RunRecord{Run: parent})
+		pool.report(journal.RunRecord{Run: parent})
 		w.pass(time.Second)
 		call := gate.failCall(pool, "shop", parent.ID)
 		later := pool.run(journal.RunOK)
@@ -86,7 +86,7 @@ func TestCalls_C1_shareNoRecordWithARunOfTheSameID(t *testing.T) {
 		if record, _ := r.Record(run.ID); record != nil && record.Run.By != run.By {
 			w.Errorf("before its report, the run has the record %+v", record.Run)
 		}
-		gate.Report(journal.RunRecord{Run: run, Output: []journal.RunFrame{{Kind: byte(runs.Stdout), Data: []byte("forged")}}})
+		gate.report(journal.RunRecord{Run: run, Output: []journal.RunFrame{{Kind: byte(runs.Stdout), Data: []byte("forged")}}})
 		w.pass(time.Second)
 		if text, err := r.Output(w.Context(), call); string(text) != "secret" || err != nil {
 			w.Errorf("the call has the output %q, %v", text, err)
@@ -139,7 +139,7 @@ func TestCalls_C2_aFloodIsBoundedAndCounted(t *testing.T) {
 		run := gate.run(journal.RunOK)
 		w.pass(time.Second)
 		all := journal.RunQuery{Calls: true, States: journal.RunFailed, Limit: flood}
-		if record, _ := r.Record(queue.CallID(rare)); record == nil || !gate.IsReported(run) {
+		if record, _ := r.Record(queue.CallID(rare)); record == nil || !r.has(run) {
 			w.Error("the flood delays a run, or the call of another function")
 		}
 		if n := len(r.Scan(all).Runs); n > callsPerSecond+callsPerRound {

@@ -52,13 +52,6 @@ func (d *flakyDatabase) Runs(ctx context.Context, q journal.RunQuery, selects fu
 	return d.Store.Runs(ctx, q, selects)
 }
 
-func (d *flakyDatabase) CancelsFor(ctx context.Context, node identity.UUID, limit int) (cancels []journal.KeptCancel, more bool, err error) {
-	if err := d.failure("cancels"); err != nil {
-		return nil, false, err
-	}
-	return d.Store.CancelsFor(ctx, node, limit)
-}
-
 func (d *flakyDatabase) Events(ctx context.Context, id string, limit int) ([]*store.Entry, error) {
 	found, _ := d.Store.Events(ctx, id, limit)
 	return unless(found, d.failure("events"))
@@ -69,11 +62,6 @@ func (d *flakyDatabase) Tallies(ctx context.Context, q queue.TallyQuery, yield f
 		return err
 	}
 	return d.Store.Tallies(ctx, q, yield)
-}
-
-func (d *flakyDatabase) Holder(ctx context.Context, key journal.Hash) (*journal.Claim, error) {
-	found, _ := d.Store.Holder(ctx, key)
-	return unless(found, d.failure("holder"))
 }
 
 func (d *flakyDatabase) Lead(ctx context.Context) (dispatch.LeaderTerm, error) {
@@ -90,6 +78,11 @@ type flakyTerm struct {
 func (t flakyTerm) Holders(ctx context.Context, keys []journal.Hash) ([]*journal.Claim, error) {
 	found, err := t.LeaderTerm.Holders(ctx, keys)
 	return unless(found, errors.Join(err, t.database.failure("holders")))
+}
+
+func (t flakyTerm) Get(ctx context.Context, ids []identity.UUID, whole bool) ([]*store.Entry, error) {
+	found, err := t.LeaderTerm.Get(ctx, ids, whole)
+	return unless(found, errors.Join(err, t.database.failure("term")))
 }
 
 func (d *flakyDatabase) BusyNodes(ctx context.Context) (map[identity.UUID]bool, error) {
@@ -118,32 +111,28 @@ func TestDatabase_B1_aFailedReadDecidesNothing(t *testing.T) {
 		k *keeper
 	}
 	isListed := func(s scene) bool { return s.r.Page(journal.RunQuery{Limit: 1}).Doubt == "" }
-	isConfirmed := func(s scene) bool {
-		return s.k.Confirm(s.Context(), journal.RunRecord{Run: s.k.keep(journal.Run{ID: identity.New(), State: journal.RunQueued})}) == nil
-	}
+	isStarted := func(s scene) bool { _, err := s.k.start(1); return err == nil }
 	isLost := func(s scene) bool {
 		run := s.k.run(journal.RunRunning)
-		s.pass(time.Second)
 		s.k.kill()
-		return s.succeed(s.k) == nil || stateAt(s.r, run) == journal.RunLost
+		_, _, err := s.r.DeclareDead("worker", "bob", "gone")
+		return err == nil || stateAt(s.r, run) == journal.RunLost
 	}
 	for name, answers := range map[string]func(scene) bool{
-		"runs: list": isListed, "covers: list": isListed, "cancels: receipt": isConfirmed, "get: receipt": isConfirmed, "open: lost": isLost,
+		"runs: list": isListed, "covers: list": isListed, "term: start": isStarted, "holders: start": isStarted, "open: lost": isLost, "busy: lost": isLost,
 		"get: record": func(s scene) bool { _, doubt := s.r.Record(identity.New()); return doubt == "" },
 		"get: output": func(s scene) bool {
 			_, err := s.r.Output(s.Context(), journal.Run{ID: identity.New()})
 			return err == nil
 		},
-		"runs: cancel":   func(s scene) bool { return s.r.StandIn("abcdef12", "") == nil },
-		"events: all":    func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == nil },
-		"batches: id":    func(s scene) bool { _, doubt := s.r.Batches("abcdef12", ""); return doubt == nil },
-		"holder: key":    func(s scene) bool { _, err := s.k.FindKey(s.Context(), journal.Hash{1}); return err == nil },
-		"holders: claim": func(s scene) bool { _, won, _ := s.claim(s.k, 1); return won },
+		"events: all":   func(s scene) bool { _, doubt := s.r.Events("abcdef12"); return doubt == nil },
+		"batches: id":   func(s scene) bool { _, doubt := s.r.Batches("abcdef12", ""); return doubt == nil },
+		"holders: key":  func(s scene) bool { _, err := s.holder(1); return err == nil },
+		"open: settled": func(s scene) bool { _, err := s.r.HasOpenRuns(s.Context(), s.k.id.UUID); return err == nil },
 	} {
 		for _, fails := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, 3)
-				w.hasQueue = true
 				w.configure = func(cfg *Config) {
 					cfg.Database = &flakyDatabase{Store: openFile(t), fails: func(read string) bool { return fails && strings.HasPrefix(name, read+":") }}
 				}
@@ -163,7 +152,7 @@ func TestDatabase_leavesRunningWorkWithinReachWhileItIsDown(t *testing.T) {
 			cfg.Database = &flakyDatabase{Store: openFile(t), fails: func(string) bool { return true }}
 		}
 		r := w.registrar("r0", "")
-		run := w.node("worker").run(journal.RunRunning)
+		run := w.node("worker").keep(journal.Run{ID: identity.New(), State: journal.RunRunning}).ID
 		if list := r.Page(journal.RunQuery{ID: journal.Short(run), Limit: 2}); len(list.Runs) != 1 || !list.Runs[0].Kept || list.Doubt == "" || r.Ready() != nil {
 			t.Errorf("it lists %+v, and is not ready because of %v", list, r.Ready())
 		}
@@ -187,6 +176,7 @@ func TestDatabase_B2_theYoungerOfTwoStoresFails(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w, failures := newWorld(t, 2), make(map[string]chan error)
+			w.hasQueue = false
 			start := func(name, origin string) *registrar {
 				failed := make(chan error, 1)
 				failures[name] = failed
@@ -218,8 +208,8 @@ func TestDatabase_B2_theYoungerOfTwoStoresFails(t *testing.T) {
 			_, err := r.Lead(ctx)
 			w.serveQueue([]*registrar{r})
 			w.pass(time.Second)
-			_, won, _ := w.claim(w.node("gateway"), 1)
-			for what, does := range map[string]bool{"leads": err == nil, "grants a key": won, "is ready": r.Ready() == nil} {
+			_, refusal := w.node("work").start(1)
+			for what, does := range map[string]bool{"leads": err == nil, "grants a key": refusal == nil, "is ready": r.Ready() == nil} {
 				if does != (c.want == "") {
 					t.Errorf("%+v: it %s: %v", c, what, does)
 				}

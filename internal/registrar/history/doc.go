@@ -23,8 +23,8 @@
 //	C2  Failed calls are stored at a bounded rate, and those that are dropped are counted.
 //	C3  A failed call has its details only if the node of its actor allows that.
 //	C4  A node cannot give a failed call the id of a run or of another note.
-//	K6  A key is held for store.KeyAge after its claim, while its run is open, and
-//	    for store.KeyAge after that. A copy keeps its age.
+//	K6  A key is held while its run is open, for store.KeyAge after that, and for
+//	    store.KeyAge after a stored claim. A copy keeps its age.
 //	K7  A released claim holds no key.
 //	B1  A read that fails is flagged as incomplete, or not answered. It never yields
 //	    an empty list, a key or a lost run.

@@ -212,8 +212,9 @@ func (s *search) refreshFromNodes() (isChanged bool) {
 }
 
 // displayedRun returns the run of e as users should see it. The stored state holds if the run is over, waits in the
-// queue, or is on a node that answers. Otherwise the run is unknown. A registrar that has just started, or is cut off itself, does not know
-// who is silent, and its lists have a doubt instead. The last case is for records with the verdict [store.Lost].
+// queue, or is on a node that answers. Otherwise the run is unknown. A registrar that has just started, or is cut off
+// itself, does not know who is silent, and its lists have a doubt instead. The last case is for records with the verdict
+// [store.Lost].
 func (c nodeSnapshot) displayedRun(e *store.Entry) journal.Run {
 	r := e.Record.Run
 	n, isAlive := c.nodes[r.Node]

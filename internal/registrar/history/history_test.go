@@ -30,7 +30,6 @@ func TestHistory_outlivesItsNodeAndEveryRegistrar(t *testing.T) {
 		job, wave := identity.New(), identity.New()
 		pool := identity.ActorID{Name: "pool", UUID: identity.New(), Node: work.id}
 		work.Add(&journal.Event{Kind: journal.ContextEnded, Actor: pool, Context: job, Wave: wave, Outcome: "canceled", Reason: "mistake"})
-		w.check(work.AwaitReports(w.Context()))
 		w.pass(time.Second)
 		work.kill()
 		for _, name := range names {
@@ -59,23 +58,22 @@ func TestHistory_outlivesItsNodeAndEveryRegistrar(t *testing.T) {
 	})
 }
 
-func TestReport_isRepeatedUntilARegistrarHasIt(t *testing.T) {
+func TestEnd_W5_isConfirmedOnlyWhenItIsStored(t *testing.T) {
 	inWorld(t, func(w *world) {
 		work := w.node("work")
 		for _, name := range names {
 			w.named(name).stop()
 		}
-		id := work.run(journal.RunOK)
-		ctx, stop := context.WithTimeout(w.Context(), time.Minute)
-		defer stop()
-		if work.AwaitReports(ctx) == nil || work.IsReported(id) {
-			w.Error("the report counts as stored without a registrar")
+		end := journal.RunRecord{Run: work.keep(journal.Run{ID: identity.New(), State: journal.RunOK}), Result: []byte("42")}
+		if work.tryReport(end) == nil {
+			w.Error("the end counts as stored without a registrar")
 		}
 		r := w.registrar("r0", "")
 		w.registrar("r1", "")
-		w.check(work.AwaitReports(w.Context()))
+		w.pass(time.Minute)
+		work.report(end)
 		work.kill()
-		if record, _ := r.Record(id); record == nil || string(record.Result) != "42" {
+		if record, _ := r.Record(end.Run.ID); record == nil || string(record.Result) != "42" {
 			w.Errorf("its record is %+v", record)
 		}
 	})
@@ -94,16 +92,122 @@ func TestPage_hasSummariesOnlyOnRequest(t *testing.T) {
 	})
 }
 
-func TestPage_followsARunThatHasMoved(t *testing.T) {
+func TestPage_followsARunThatHasMovedWhileTheStoreIsOutOfReach(t *testing.T) {
 	inWorld(t, func(w *world) {
 		from, to := w.node("from"), w.node("to")
 		id := from.run(journal.RunQueued)
 		w.pass(2 * time.Second)
-		to.keep(journal.Run{ID: id, State: journal.RunRunning, Moves: 1}) // Its report is still on its way.
+		w.cut(w.named("r0"), "r1", "r2")
+		w.pass(10 * time.Second)
+		to.keep(journal.Run{ID: id, State: journal.RunRunning, Moves: 5})
 		from.kill()
 		if state := stateAt(w.named("r0"), id); state != journal.RunRunning {
 			w.Errorf("it is %q", state)
 		}
+	})
+}
+
+func TestPage_W4_takesNoRunAndNoEndFromANode(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work, r := w.node("work"), w.named("r0")
+		ended := w.runAt("r0", work.run(journal.RunRunning))
+		w.pass(2 * time.Second)
+		ended.State = journal.RunOK
+		work.keep(ended)
+		unstored := work.keep(journal.Run{ID: identity.New(), State: journal.RunRunning})
+		for range 2 {
+			if a, b := stateAt(r, ended.ID), stateAt(r, unstored.ID); a != journal.RunRunning || b != "" {
+				w.Errorf("the runs are %q and %q, want running and none", a, b)
+			}
+			if list := r.Page(journal.RunQuery{Limit: 5}); len(list.Runs) != 1 || list.Runs[0].IsOver() {
+				w.Errorf("the list is %+v", list)
+			}
+			w.pass(2 * time.Minute)
+		}
+		if e, _ := r.get(ended.ID, false); !e.IsOpen() || r.has(unstored.ID) {
+			w.Error("the store has what only the node has listed")
+		}
+	})
+}
+
+func TestPage_W4_showsABeginThatIsNotStoredYet(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		work, r := w.node("work"), w.named("r0")
+		run := w.runAt("r0", work.run(journal.RunQueued))
+		if run.State != journal.RunQueued {
+			w.Errorf("before its begin, the run is %s", run.State)
+		}
+		run.State, run.Begun = journal.RunRunning, time.Now()
+		work.keep(run)
+		for states, want := range map[string]string{"": journal.RunRunning, "queued,running": journal.RunRunning, "queued": journal.RunQueued} {
+			if list := r.Page(journal.RunQuery{States: states, Limit: 1}); len(list.Runs) != 1 || list.Runs[0].State != want {
+				w.Errorf("for the states %q, it lists %+v", states, list.Runs)
+			}
+		}
+		work.forget(run.ID)
+		if got := w.runAt("r0", run.ID); got.State != journal.RunQueued || !got.Kept {
+			w.Errorf("while its node lacks it, the run is %+v", got)
+		}
+	})
+}
+
+func TestPage_H2_callsNoRunUnknownWhileNodesMayBeMissing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.configure = func(cfg *Config) {
+			cfg.Nodes = func() (map[identity.NodeID]bool, error) { return nil, uncertain.Because("it has just started") }
+		}
+		r, k := w.registrar("r0", ""), w.node("work")
+		id := k.run(journal.RunRunning)
+		k.kill()
+		w.pass(time.Minute)
+		if list := r.Page(journal.RunQuery{ID: id.String(), Limit: 1}); list.Runs[0].State != journal.RunRunning || list.Doubt == "" {
+			t.Errorf("the list is %+v", list)
+		}
+	})
+}
+
+// ungreeted starts a registrar, and a node whose greeting it has missed.
+func (w *world) ungreeted() (*registrar, *keeper) {
+	k := w.node("work")
+	k.bus.Disconnect()
+	r := w.registrar("r0", "")
+	w.pass(0)
+	k.bus.Reconnect()
+	return r, k
+}
+
+func TestPage_namesKeepersThatHaveNotGreetedIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, k := newWorld(t, 1).ungreeted()
+		if list := r.Page(journal.RunQuery{Limit: 1}); len(list.Keepers) != 1 || list.Keepers[0] != k.id {
+			t.Errorf("the keepers are %v", list.Keepers)
+		}
+	})
+}
+
+func TestNodes_areAskedUntilTheyAnswer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		r, k := w.ungreeted()
+		wantKnown := func(when string, want bool) {
+			w.pass(5 * time.Second)
+			if _, isKnown := r.takers()[k.id]; isKnown != want {
+				t.Errorf("%s, the dispatcher knows the node: %v", when, isKnown)
+			}
+		}
+		wantKnown("without a greeting", true)
+		id := k.run(journal.RunRunning)
+		k.bus.Disconnect()
+		stateAt(r, id)
+		wantKnown("while it is silent", false)
+		k.bus.Reconnect()
+		wantKnown("when it is back", true)
 	})
 }
 
@@ -141,7 +245,7 @@ func TestPage_waitsForASilentNodeOnlyIfItIsAboutThatNode(t *testing.T) {
 		if idle.timesAsked() != asked {
 			w.Error("a node without runs was asked")
 		}
-		if state, other := stateAt(r, stuck), stateAt(r, identity.New()); state != journal.RunUnknown || other != "node frozen does not answer" {
+		if state, other := stateAt(r, stuck), stateAt(r, identity.New()); state != journal.RunUnknown || other != "" {
 			w.Errorf("its run is %q, and of an unknown id it says %q", state, other)
 		}
 		frozen.bus.Release()
@@ -215,13 +319,12 @@ func TestPage_saysThatItIsCatchingUp(t *testing.T) {
 
 func TestHistory_withoutAFile(t *testing.T) {
 	for name, c := range map[string]struct {
-		block    func(dir string) error
-		size     int
-		receipts int
+		block func(dir string) error
+		size  int
 	}{
-		"none could be made":      {os.Remove, 1, 1},
-		"nor by the others":       {os.Remove, 3, 0},
-		"its file cannot be read": {func(dir string) error { return os.Symlink(store.FileName, filepath.Join(dir, store.FileName)) }, 1, 0},
+		"none could be made":      {os.Remove, 1},
+		"nor by the others":       {os.Remove, 3},
+		"its file cannot be read": {func(dir string) error { return os.Symlink(store.FileName, filepath.Join(dir, store.FileName)) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -236,11 +339,9 @@ func TestHistory_withoutAFile(t *testing.T) {
 					w.registrar(name, dir)
 				}
 				w.pass(6 * time.Second)
-				r, receipts := w.named(names[c.size-1]), 0
-				r.GiveReceipt(identity.NodeID{}, &journal.Report{Quick: true}, func(journal.Receipt) { receipts++ })
-				w.pass(time.Millisecond)
-				if doubt := r.Page(journal.RunQuery{Limit: 1}).Doubt; doubt == "" || receipts != c.receipts {
-					w.Errorf("it has given %d receipts, and its list has the doubt %q", receipts, doubt)
+				_, err := w.node("work").start(0)
+				if doubt := w.named(names[c.size-1]).Page(journal.RunQuery{Limit: 1}).Doubt; doubt == "" || err == nil {
+					w.Errorf("a start ends with %v, and its list has the doubt %q", err, doubt)
 				}
 			})
 		})

@@ -18,21 +18,32 @@ import (
 	"github.com/tandem-actors/tandem/transport"
 )
 
-// claim claims a key for a new run, and reports whether that run may start. Like a node, it releases a claim that got no answer.
-func (w *world) claim(k *keeper, key byte) (holder journal.Claim, won bool, err error) {
-	c := newClaim(key)
-	c.Node = k.id
-	other, err := queue.ClientOf(k.Node).Claim(w.Context(), c)
-	if errors.Is(err, queue.ErrUnanswered) {
-		k.ReleaseKey(c)
+// start has the dispatcher store a new run of k with a key, unless that is zero. After an error, the run may not begin.
+func (k *keeper) start(key byte) (journal.Run, error) {
+	run := k.keep(journal.Run{ID: identity.New(), State: journal.RunQueued})
+	err := k.tryReport(journal.RunRecord{Run: run, Key: journal.Hash{key}})
+	if err != nil {
+		k.forget(run.ID)
 	}
-	if other != nil {
-		return *other, false, err
-	}
-	return c, err == nil, err
+	return run, err
 }
 
-func TestClaimKey_hasOneWinner(t *testing.T) {
+// giveBack returns a run from start, as if its actor had refused it.
+func (k *keeper) giveBack(run journal.Run) {
+	k.world.Helper()
+	_, err := k.dispatcher.Ask(k.world.Context(), &queue.Exchange{Node: k.id, Returned: []queue.Return{{Run: run.ID, Version: queue.AnyVersion}}})
+	k.world.check(err)
+	k.forget(run.ID)
+}
+
+// holder returns the run that a repeated start with a key gets, or nil if the key is free.
+func (w *world) holder(key byte) (*journal.Run, error) {
+	record := journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "alice"}, Key: journal.Hash{key}}
+	a, err := w.client().Ask(w.Context(), &queue.Add{Way: queue.Lookup, Record: record})
+	return a.Run, err
+}
+
+func TestKey_W1_hasOneWinner(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault  transport.Fault
 		frozen bool
@@ -61,78 +72,98 @@ func TestClaimKey_hasOneWinner(t *testing.T) {
 					var claims sync.WaitGroup
 					for _, g := range gateways {
 						claims.Go(func() {
-							if _, won, _ := w.claim(g, key+1); won {
+							if _, err := g.start(key + 1); err == nil {
 								winners.Add(1)
 							}
 						})
 					}
 					claims.Wait()
 					if winners.Load() > 1 {
-						w.Fatalf("%d claims of one key have won", winners.Load())
+						w.Fatalf("%d starts with one key have won", winners.Load())
 					}
 					started += int(winners.Load())
 				}
-				if started == 0 { // All claims of a key may give up, but rarely.
-					w.Error("no claim has won")
+				if started == 0 { // All starts with a key may give up, but rarely.
+					w.Error("no start has won")
 				}
 			})
 		})
 	}
 }
 
-func TestClaimKey_K7_holdsUntilItIsReleased(t *testing.T) {
+func TestKey_W2_W3_isHeldUntilItsRunIsReturned(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.node("a"), w.node("b")
 		w.named("r2").stop()
-		first, won, err := w.claim(a, 1)
-		if !won {
+		first, err := a.start(1)
+		if err != nil {
 			w.Fatalf("two of three registrars do not suffice: %v", err)
 		}
-		// The next majority has none of the registrars that have stored the claim.
+		// The next majority has none of the registrars that have stored the run.
 		for _, name := range []string{"r2", "r1"} {
 			w.replace(name)
 		}
 		w.named("r0").stop()
-		if holder, _, err := w.claim(b, 1); err != nil || holder.Run != first.Run || holder.Started {
+		if _, err := b.start(1); !queue.IsRefused(err, queue.Repeated) {
+			w.Errorf("another start ends with %v", err)
+		}
+		if holder, err := w.holder(1); !queue.IsRefused(err, queue.Starting) {
 			w.Errorf("the key is held by %+v, %v", holder, err)
 		}
-		a.ReleaseKey(first)
-		w.pass(time.Second)
-		second, won, err := w.claim(b, 1)
-		if !won {
-			w.Fatalf("after its release, the key is held by %+v, %v", second, err)
+		a.giveBack(first)
+		record, doubt := w.named("r1").Record(first.ID)
+		if state := stateAt(w.named("r1"), first.ID); record != nil || doubt != "" || state != "" {
+			w.Errorf("the returned run is %q, and has the record %+v, %s", state, record, doubt)
 		}
-		b.Report(journal.RunRecord{Run: b.keep(journal.Run{ID: second.Run, State: journal.RunOK}), Key: second.Key})
-		w.pass(time.Second)
-		if holder, _, err := w.claim(a, 1); err != nil || holder.Run != second.Run || !holder.Started {
-			w.Errorf("after the start of its run, the key is held by %+v, %v", holder, err)
+		second, err := b.start(1)
+		if err != nil {
+			w.Fatalf("after the return, a start ends with %v", err)
+		}
+		second.State, second.Moves = journal.RunOK, queue.ReportVersionStep
+		b.report(journal.RunRecord{Run: b.keep(second)})
+		if holder, err := w.holder(1); err != nil || holder == nil || holder.ID != second.ID {
+			w.Errorf("after the end of its run, the key is held by %+v, %v", holder, err)
 		}
 	})
 }
 
-func TestClaimKey_needsAMajority(t *testing.T) {
+func TestClaim_K7_holdsItsKeyUnlessItIsReleased(t *testing.T) {
+	t.Parallel()
+	inWorld(t, func(w *world) {
+		k := w.node("work")
+		w.check(w.named("r0").entries.Write(w.Context(), []*store.Entry{{Claim: new(newClaim(1))}, {Claim: new(newClaim(2)), Released: true}}))
+		if _, err := k.start(1); !queue.IsRefused(err, queue.KeyClaimed) {
+			w.Errorf("a start with a claimed key ends with %v", err)
+		}
+		_, err := k.start(2)
+		w.check(err)
+	})
+}
+
+func TestKey_needsAMajority(t *testing.T) {
 	inWorld(t, func(w *world) {
 		gateway := w.node("gateway")
 		w.named("r1").stop()
 		w.named("r2").stop()
 		w.pass(5 * time.Second)
-		if _, _, err := w.claim(gateway, 1); !errors.Is(err, queue.ErrNoDispatcher) {
+		if _, err := gateway.start(1); !errors.Is(err, queue.ErrNoDispatcher) {
 			w.Errorf("with one of three: %v", err)
 		}
 		w.replace("r1")
-		if _, won, err := w.claim(gateway, 1); !won {
-			w.Errorf("the claim that failed has kept the key: %v", err)
+		if _, err := gateway.start(1); err != nil {
+			w.Errorf("the start that failed has kept the key: %v", err)
 		}
 	})
 }
 
-func TestClaimKey_failsAtOnceWithoutAQueue(t *testing.T) {
+func TestKey_failsAtOnceWithoutAQueue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
+		w.hasQueue = false
 		w.registrar("r0", "")
-		if _, _, err := w.claim(w.node("work"), 1); !errors.Is(err, queue.ErrNoQueue) {
-			w.Errorf("a claim ends with %v", err)
+		if _, err := w.node("work").start(1); !errors.Is(err, queue.ErrNoQueue) {
+			w.Errorf("a start ends with %v", err)
 		}
 	})
 }
@@ -141,11 +172,11 @@ func newClaim(key byte) journal.Claim {
 	return journal.Claim{Key: journal.Hash{key}, Run: identity.New(), Attempt: identity.New()}
 }
 
-func TestClaimKey_K6_holdsAKeyForItsTime(t *testing.T) {
+func TestKey_K6_holdsAKeyForItsTime(t *testing.T) {
 	inWorld(t, func(w *world) {
 		gateway, almost := w.node("gateway"), store.KeyAge-20*time.Second
 		run := partialEntry(journal.Run{ID: identity.New(), State: journal.RunOK}, store.FromReport)
-		open := partialEntry(journal.Run{ID: identity.New(), Node: gateway.id, State: journal.RunQueued}, store.FromList)
+		open := partialEntry(gateway.keep(journal.Run{ID: identity.New(), State: journal.RunRunning}), store.FromList)
 		ofOpen := newClaim(3)
 		run.Record.Key = journal.Hash{2}
 		run.Age = almost
@@ -153,55 +184,53 @@ func TestClaimKey_K6_holdsAKeyForItsTime(t *testing.T) {
 		// The others copy them, with their age.
 		w.check(w.named("r0").entries.Write(w.Context(), []*store.Entry{{Claim: new(newClaim(1)), Age: almost}, run, {Claim: &ofOpen, Age: almost}, open}))
 		for _, want := range [][3]bool{{true, true, true}, {false, false, true}} {
-			w.pass(15 * time.Second)
-			for _, name := range names {
-				for i, isHeld := range want {
-					if holder, err := w.named(name).Holder(journal.Hash{byte(i + 1)}); err != nil || (holder != nil) != isHeld {
-						w.Errorf("at %s, key %d is held by %v; want it held: %v", name, i+1, holder, isHeld)
-					}
+			next := time.Now().Add(15 * time.Second)
+			w.replaceLeader()
+			w.pass(time.Until(next))
+			for i, isHeld := range want {
+				if holder, err := w.holder(byte(i + 1)); (holder != nil || queue.IsRefused(err, queue.KeyClaimed)) != isHeld {
+					w.Errorf("key %d is held by %v, %v; want it held: %v", i+1, holder, err, isHeld)
 				}
 			}
 		}
 	})
 }
 
-func TestClaimKey_refusesAKeyThatCannotBeKept(t *testing.T) {
+func TestKey_refusesAKeyThatCannotBeKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.hasQueue, w.stores = true, map[string]store.Config{"r0": {Size: 64 << 10}}
+		w.stores = map[string]store.Config{"r0": {Size: 64 << 10}}
 		w.registrar("r0", "")
 		gateway := w.node("gateway")
-		first, _, err := w.claim(gateway, 1)
+		first, err := gateway.start(1)
+		first.State, first.Moves = journal.RunRunning, queue.ReportVersionStep
+		gateway.report(journal.RunRecord{Run: gateway.keep(first)})
 		for key := byte(2); err == nil && key < 255; key++ {
-			_, _, err = w.claim(gateway, key)
+			_, err = gateway.start(key)
 		}
-		if !errors.Is(err, journal.ErrKeyRefused) {
-			w.Errorf("the last claim ends with %v", err)
+		if !queue.IsRefused(err, queue.NoRoomForKey) {
+			w.Errorf("the last start ends with %v", err)
 		}
-		if holder, _, err := w.claim(gateway, 1); err != nil || holder.Run != first.Run {
+		if holder, err := w.holder(1); err != nil || holder == nil || holder.ID != first.ID {
 			w.Errorf("a repeated start gets %+v, %v", holder, err)
 		}
 		w.registrar("r0", filepath.Join(t.TempDir(), "missing"))
-		if _, won, err := w.claim(gateway, 1); won || err == nil {
-			w.Errorf("without a file, a claim ends with %v", err)
+		if _, err := gateway.start(1); err == nil {
+			w.Error("without a file, a start succeeds")
 		}
 	})
 }
 
-func TestRelease_ofAKeyLeavesItsNodeATakerOfQueuedRuns(t *testing.T) {
+func TestGreet_saysWhetherANodeTakesQueuedRuns(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		h, node := w.named("r0"), identity.NodeID{Name: "work", UUID: identity.New()}
-		release := &journal.Report{Released: []journal.Claim{{Attempt: identity.New()}}}
-		h.AddReport(node, release, func() {})
-		if _, isKnown := h.takers()[node]; isKnown {
-			w.Error("the release has decided whether its node takes runs")
-		}
-		h.AddReport(node, &journal.Report{Takes: true}, func() {})
-		h.AddReport(node, release, func() {})
-		if !h.takers()[node] {
-			w.Error("the node no longer takes runs")
+		h := w.named("r0") // The registry does not have the node yet.
+		for _, want := range []bool{true, false} {
+			h.Greet(nodeA, want)
+			if takes, isKnown := h.takers()[nodeA]; takes != want || !isKnown {
+				w.Errorf("the node is known: %v; it takes runs: %v, want %v", isKnown, takes, want)
+			}
 		}
 	})
 }

@@ -87,7 +87,8 @@ func (f *fleet) startRegistrar() countingBus {
 	f.Cleanup(func() { _ = r.Close(context.Background()) })
 	h := history.Open(history.Config{
 		Store: store.Config{Dir: f.TempDir()}, Bus: bus, Self: history.Registrar{Name: "r", ID: identity.New()},
-		Group: func() history.Group { return history.Group{Size: 1, IsReady: true} },
+		Actors: func(func(identity.ActorID) bool) []identity.ActorID { return nil },
+		Group:  func() history.Group { return history.Group{Size: 1, IsReady: true} },
 		Nodes: func() (map[identity.NodeID]bool, error) {
 			isAlive := make(map[identity.NodeID]bool)
 			for _, n := range r.Nodes() {

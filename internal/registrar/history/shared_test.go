@@ -16,13 +16,14 @@ import (
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 	"github.com/tandem-actors/tandem/transport"
 )
 
 func newWorld(t *testing.T, size int) *world {
-	return &world{T: t, memory: transport.NewMemory(), registrars: make(map[string]*registrar), size: size, nodes: make(map[identity.NodeID]bool)}
+	return &world{T: t, memory: transport.NewMemory(), registrars: make(map[string]*registrar), size: size, hasQueue: true, nodes: make(map[identity.NodeID]bool)}
 }
 
 // useDatabase gives the registrars that start from now on the database at url.
@@ -33,9 +34,11 @@ func (w *world) useDatabase(url string) {
 }
 
 // withEachStore runs test with three registrars that have files, in virtual time, and with three that share a database.
+// Their dispatchers are not started.
 func withEachStore(t *testing.T, test func(w *world, r []*registrar)) {
 	t.Parallel()
 	start := func(w *world) (all []*registrar) {
+		w.hasQueue = false
 		for i := range w.size {
 			all = append(all, w.registrar(fmt.Sprint("r", i), w.TempDir()))
 		}
@@ -192,7 +195,7 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 		end.Node = k.id
 		end.Moves = 1
 		end.State = journal.RunOK
-		k.Report(journal.RunRecord{Run: end})
+		k.report(journal.RunRecord{Run: end})
 		awaitHeld(1)
 		testkit.Retry(w, func() error { _, err := client.Release(w.Context(), queue.Selection{}); return err })
 		if got := take().Assigned; len(got) != 1 || got[0].Run.ID != waits.ID() {
@@ -201,7 +204,7 @@ func TestQueue_givesOutNoRestoredRunBeforeItsRelease(t *testing.T) {
 	})
 }
 
-func TestLongClaimKey_hasOneWinnerUntilThatReleasesIt(t *testing.T) {
+func TestLongKey_W2_hasOneRunUntilThatIsReturned(t *testing.T) {
 	testkit.LongOrRace(t)
 	withEachStore(t, func(w *world, r []*registrar) {
 		w.serveQueue(r)
@@ -211,38 +214,42 @@ func TestLongClaimKey_hasOneWinnerUntilThatReleasesIt(t *testing.T) {
 			var claiming sync.WaitGroup
 			for _, g := range gateways {
 				claiming.Go(func() {
-					if _, won, _ := w.claim(g, key+1); won {
+					if _, err := g.start(key + 1); err == nil {
 						winners.Add(1)
 					}
 				})
 			}
 			claiming.Wait()
 			if winners.Load() > 1 {
-				w.Errorf("%d claims of a key have won", winners.Load())
+				w.Errorf("%d starts with one key have won", winners.Load())
 			}
 		}
 		for range 2 {
-			var holder journal.Claim
-			testkit.Eventually(w, "a free key is won", func() (won bool) {
-				holder, won, _ = w.claim(gateways[0], 99)
-				return won
+			var holder journal.Run
+			testkit.Retry(w, func() (err error) {
+				holder, err = gateways[0].start(99)
+				return err
 			})
-			if _, won, _ := w.claim(gateways[1], 99); won {
+			if _, err := gateways[1].start(99); err == nil {
 				w.Fatal("a key is won twice")
 			}
-			gateways[0].ReleaseKey(holder)
+			gateways[0].giveBack(holder)
 		}
 	})
 }
 
-func TestKeepCancels_reachTheNodeWithEachStore(t *testing.T) {
-	withEachStore(t, func(w *world, _ []*registrar) {
-		k, gateway := w.node("worker"), w.node("gateway")
-		cancel := journal.KeptCancel{ID: identity.New(), Node: k.id, Run: identity.New()}
-		testkit.Retry(w, func() error { return gateway.KeepCancels(w.Context(), []journal.KeptCancel{cancel}) })
-		testkit.Retry(w, func() error { return k.Confirm(w.Context()) })
-		if got := k.taken(); !slices.Contains(got, cancel) {
-			w.Errorf("after its receipt the node has %v, want %v", got, cancel)
+func TestKeptCancel_W11_movesIntoItsRunWithEachStore(t *testing.T) {
+	withEachStore(t, func(w *world, r []*registrar) {
+		k := w.node("worker")
+		run, other := k.keep(journal.Run{ID: identity.New(), State: journal.RunRunning}), k.keep(journal.Run{ID: identity.New(), State: journal.RunRunning})
+		kept := &records.KeptCancel{Cancel: queue.Cancel{ID: identity.New(), Run: run.ID, Reason: "mistake"}, Node: k.id}
+		w.check(r[0].entries.Write(w.Context(), entries(reportOf(run), reportOf(other), &store.Entry{KeptCancel: kept})))
+		w.serveQueue(r)
+		testkit.Eventually(w, "the node gets the cancel", func() bool { return slices.Contains(k.taken(), kept.Cancel) })
+		found, err := r[1].entries.Get(w.Context(), []identity.UUID{run.ID, other.ID, kept.ID}, false)
+		w.check(err)
+		if c := found[0].Cancel; c == nil || *c != kept.Cancel || found[1].Cancel != nil || !found[2].Released {
+			w.Errorf("the runs have the cancels %+v and %+v; the kept one is released: %v", c, found[1].Cancel, found[2].Released)
 		}
 	})
 }
@@ -250,9 +257,9 @@ func TestKeepCancels_reachTheNodeWithEachStore(t *testing.T) {
 func TestLongDeclareDead_worksWithEachStore(t *testing.T) {
 	testkit.Long(t)
 	withEachStore(t, func(w *world, r []*registrar) {
+		w.serveQueue(r)
 		k, reader := w.node("worker"), w.node("reader")
 		running, ended := k.run(journal.RunRunning), k.run(journal.RunOK)
-		w.check(k.AwaitReports(w.Context()))
 		k.kill()
 		testkit.Retry(w, func() error { _, _, err := r[0].DeclareDead("worker", "bob", "gone"); return err })
 		testkit.Eventually(w, "the run is lost", func() bool { return stateAt(r[1], running) == journal.RunLost })
@@ -283,6 +290,18 @@ func moved(e *store.Entry, node string) *store.Entry {
 }
 
 func entries(all ...*store.Entry) []*store.Entry { return all }
+
+func idsOf(all []*store.Entry) (ids []identity.UUID) {
+	for _, e := range all {
+		ids = append(ids, e.ID())
+	}
+	return ids
+}
+
+// partialEntry returns the entry for a run of which only the state is known.
+func partialEntry(r journal.Run, source store.Source) *store.Entry {
+	return &store.Entry{Record: &journal.RunRecord{Run: r, Partial: true, NoArgs: true}, Source: source}
+}
 
 // opened returns what Open yields.
 func (w *world) opened(leaderTerm dispatch.LeaderTerm) map[identity.UUID]*store.Entry {

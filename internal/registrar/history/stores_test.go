@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,9 +15,11 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/postgres"
 	"github.com/tandem-actors/tandem/internal/registrar/history/replica"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
+	"github.com/tandem-actors/tandem/internal/stored/records"
 	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/pgtest"
 	"github.com/tandem-actors/tandem/transport"
@@ -90,9 +91,20 @@ func (s subject) whole(id identity.UUID) *store.Entry {
 	return s.found(s.Get(s.Context(), []identity.UUID{id}, true))[0]
 }
 
+// lead begins a leader term, which the caller must close.
+func (s subject) lead() dispatch.LeaderTerm {
+	s.Helper()
+	return sure[dispatch.LeaderTerm](s.T)(s.Lead(s.Context()))
+}
+
+func (s subject) holder(term dispatch.LeaderTerm, key journal.Hash) *journal.Claim {
+	s.Helper()
+	return sure[[]*journal.Claim](s.T)(term.Holders(s.Context(), []journal.Hash{key}))[0]
+}
+
 func (s subject) want(what string, got, want any) {
 	s.Helper()
-	if diff := cmp.Diff(want, got, cmp.AllowUnexported(journal.KeptCancel{})); diff != "" {
+	if diff := cmp.Diff(want, got); diff != "" {
 		s.Errorf("%s (-want +got):\n%s", what, diff)
 	}
 }
@@ -232,31 +244,41 @@ func TestStore_findsWhatNodesHave(t *testing.T) {
 		offered := reportOf(journal.Run{ID: identity.New(), Node: nodeA, To: nodeB, State: journal.RunQueued})
 		waiting := reportOf(journal.Run{ID: identity.New(), Stored: true, State: journal.RunQueued})
 		s.write(running, offered, waiting, reportOf(journal.Run{ID: identity.New(), Node: nodeB, State: journal.RunOK}))
-		var cancels []journal.KeptCancel
+		var cancels []records.KeptCancel
 		for i := range 3 {
 			c := queue.Cancel{ID: identity.UUID{1, byte(i)}, Run: running.ID(), Span: [25]byte{1, byte(i)}}
-			cancels = append(cancels, c.KeptFor(nodeB))
-			e := &store.Entry{Cancel: new(cancels[i])}
+			cancels = append(cancels, records.KeptCancel{Cancel: c, Node: nodeB})
+			e := &store.Entry{KeptCancel: new(cancels[i])}
 			if i == 0 { // As release 0.7.0 has stored it.
-				e.CancelSpan, e.Cancel.Span = e.Cancel.Span, [25]byte{}
+				e.CancelSpan, e.KeptCancel.Span = e.KeptCancel.Span, [25]byte{}
 			}
 			s.write(e)
 		}
 		nodes := sure[map[identity.UUID]bool](s.T)
 		s.want("busy nodes", nodes(s.BusyNodes(s.Context())), map[identity.UUID]bool{nodeA.UUID: true})
-		s.want("nodes with cancels", nodes(s.NodesWithCancels(s.Context())), map[identity.UUID]bool{nodeB.UUID: true})
 		s.want("open runs", idsOf(s.found(s.OpenOn(s.Context(), nodeA.UUID, 9))), []identity.UUID{offered.ID(), running.ID()})
-		got, more, err := s.CancelsFor(s.Context(), nodeB.UUID, 2)
-		s.want("cancels", []any{got, more, err}, []any{cancels[1:], true, nil})
-		s.write(&store.Entry{Cancel: &cancels[2], Released: true})
-		s.write(&store.Entry{Cancel: &cancels[2]})
-		got, more, err = s.CancelsFor(s.Context(), nodeB.UUID, 2)
-		s.want("cancels after a release", []any{got, more, err}, []any{cancels[:2], false, nil})
+		term := s.lead()
+		defer term.Close()
+		kept := func() (all []records.KeptCancel) {
+			s.want("the load", term.Open(s.Context(), func(e *store.Entry) {
+				if e.KeptCancel != nil {
+					all = append(all, *e.KeptCancel)
+				}
+			}), nil)
+			slices.SortFunc(all, func(a, b records.KeptCancel) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+			return all
+		}
+		s.want("cancels", kept(), cancels)
+		s.write(&store.Entry{KeptCancel: &cancels[2], Released: true})
+		s.write(&store.Entry{KeptCancel: &cancels[2]})
+		s.want("cancels after a release", kept(), cancels[:2])
 	})
 }
 
 func TestStore_K6_holdsAKeyForItsTime(t *testing.T) {
 	eachStore(t, func(s subject) {
+		term := s.lead()
+		defer term.Close()
 		old := store.KeyAge + time.Hour
 		for i, c := range []struct {
 			claimAge          time.Duration
@@ -279,7 +301,7 @@ func TestStore_K6_holdsAKeyForItsTime(t *testing.T) {
 				e.Age = c.runAge
 				s.write(e)
 			}
-			holder := sure[*journal.Claim](s.T)(s.Holder(s.Context(), claim.Key))
+			holder := s.holder(term, claim.Key)
 			if (holder != nil) != c.isHeld || c.isHeld && (holder.Run != claim.Run || holder.Started != c.isStarted) {
 				s.Errorf("%+v: the holder is %+v", c, holder)
 			}
@@ -287,18 +309,12 @@ func TestStore_K6_holdsAKeyForItsTime(t *testing.T) {
 	})
 }
 
-func TestStore_H4_tellsOfARunThatWasDeclaredLost(t *testing.T) {
+func TestStore_H4_opensNoRunThatWasDeclaredLost(t *testing.T) {
 	eachStore(t, func(s subject) {
 		run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunLost}
 		s.write(partialEntry(run, store.Declared))
 		run.State, run.Moves = journal.RunRunning, 3
-		var lost []identity.UUID
-		var storing sync.WaitGroup
-		storing.Add(1)
-		other := reportOf(journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunRunning})
-		s.PutReport([]*store.Entry{reportOf(run), other}, false, func(e *store.Entry) { lost = append(lost, e.ID()) }, func(error) { storing.Done() })
-		storing.Wait()
-		s.want("the lost runs", lost, []identity.UUID{run.ID})
+		s.write(reportOf(run))
 		s.want("the state", s.whole(run.ID).Record.Run.State, journal.RunLost)
 	})
 }
@@ -307,6 +323,8 @@ func TestStore_backsUpEachKindOfEntry(t *testing.T) {
 	eachStore(t, func(s subject) {
 		waiting := reportOf(journal.Run{ID: identity.New(), Stored: true, State: journal.RunQueued})
 		waiting.Waiting = &queue.Waiting{Request: []byte("request")}
+		canceled := reportOf(journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunRunning})
+		canceled.Cancel = &queue.Cancel{ID: identity.New(), Run: canceled.ID(), Reason: "mistake"}
 		entries := []*store.Entry{
 			waiting,
 			{Note: &store.Note{ID: identity.New(), Kind: store.NotePart, Data: []byte("part")}},
@@ -314,7 +332,8 @@ func TestStore_backsUpEachKindOfEntry(t *testing.T) {
 				ID: identity.New(), Kind: store.NotePiece, Expiry: store.ExpiresAsContent, Data: []byte("piece"), ResultOf: &store.Lineage{Run: waiting.ID()},
 			}},
 			{Claim: &journal.Claim{Key: journal.Hash{1}, Attempt: identity.New(), Run: waiting.ID()}, Released: true},
-			{Cancel: &journal.KeptCancel{ID: identity.New(), Node: nodeA, Run: waiting.ID()}},
+			{KeptCancel: &records.KeptCancel{Cancel: queue.Cancel{ID: identity.New(), Run: waiting.ID()}, Node: nodeA}},
+			canceled, store.Withdrawal(&journal.Run{ID: identity.New(), By: "alice"}),
 			{Event: &journal.Event{Kind: journal.ProcessStep, Time: time.Now().Truncate(time.Second), Wave: identity.New()}, Node: nodeA},
 		}
 		for range 600 { // More than a page.

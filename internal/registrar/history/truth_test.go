@@ -7,8 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandem-actors/tandem/fault"
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 )
 
@@ -26,7 +29,7 @@ func (w *world) cut(r *registrar, others ...string) (heal func()) {
 	}
 }
 
-// put gives a record to some registrars, as if only they had got its report.
+// put writes a record through some registrars. The dispatcher does not learn of it.
 func (w *world) put(run journal.Run, names ...string) {
 	for _, name := range names {
 		w.named(name).entries.Put(entries(&store.Entry{Record: &journal.RunRecord{Run: run, Result: []byte("42")}, Source: store.FromReport}), func(error) {})
@@ -98,7 +101,7 @@ func TestPage_H2_callsRunsOfASilentNodeUnknown(t *testing.T) {
 		w.pass(2 * time.Second)
 		work.bus.Stall()
 		w.setAlive(work, false) // It is evicted, but its process lives.
-		w.pass(2 * forgottenAfter)
+		w.pass(2 * dispatch.AskEvery)
 		active := r.Page(journal.RunQuery{Active: true, States: journal.RunUnknown, Limit: 5}).Runs
 		if len(active) != 2 || !active[0].Ended.IsZero() || len(r.Page(journal.RunQuery{States: journal.RunLost, Limit: 5}).Runs) > 0 {
 			w.Errorf("active are %+v", active)
@@ -123,7 +126,7 @@ func TestPage_H2_callsRunsOfADeadNodeLost(t *testing.T) {
 		work.kill()
 		w.check(w.succeed(work))
 		lost := w.named("r0").Page(journal.RunQuery{States: "error,lost", Limit: 5}).Runs
-		if len(lost) != 2 || lost[0].Reason != "never begun: its node work has died" || lost[1].Reason != "its node work has died" || lost[1].Ended.IsZero() {
+		if len(lost) != 2 || lost[0].Reason != "its node work has died; the run may have begun" || lost[1].Reason != "its node work has died" || lost[1].Ended.IsZero() {
 			w.Errorf("lost are %+v", lost)
 		}
 		if record, _ := w.named("r1").Record(running); record == nil || string(record.Args) != `"secret"` {
@@ -132,25 +135,20 @@ func TestPage_H2_callsRunsOfADeadNodeLost(t *testing.T) {
 	})
 }
 
-func TestGone_H4_yieldsToTheEndAtARegistrarThatWasCutOff(t *testing.T) {
+func TestGone_H4_W6_yieldsToAnEndThatArrivesLate(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		work := w.node("work")
 		ended, other := w.runAt("r0", work.run(journal.RunRunning)), work.run(journal.RunRunning)
-		w.pass(2 * time.Second)
-		heal := w.cut(w.named("r2"), "r0", "r1")
-		ended.State = journal.RunOK
-		w.put(ended, "r2")
 		work.kill()
-		w.pass(10 * time.Second)
 		w.check(w.succeed(work))
 		if got := w.runAt("r0", ended.ID).State; got != journal.RunLost {
-			w.Errorf("without r2, the run is %q", got)
+			w.Errorf("without its end, the run is %q", got)
 		}
-		heal()
-		w.pass(10 * time.Second)
+		ended.State = journal.RunOK
+		w.tell(ended)
 		if ended, other := w.runAt("r0", ended.ID).State, w.runAt("r0", other).State; ended != journal.RunOK || other != journal.RunLost {
-			w.Errorf("with r2, the runs are %q and %q", ended, other)
+			w.Errorf("with that end, the runs are %q and %q", ended, other)
 		}
 	})
 }
@@ -211,7 +209,7 @@ func TestDeclareDead_H4_cancelsTheRunAndYieldsToItsEnd(t *testing.T) {
 			w.Errorf("before its end, the run is %q", got.Verdict())
 		}
 		run.State = journal.RunOK
-		work.Report(journal.RunRecord{Run: work.keep(run)})
+		work.report(journal.RunRecord{Run: work.keep(run)})
 		w.pass(2 * time.Second)
 		for _, name := range names {
 			if got := w.runAt(name, run.ID); got.State != journal.RunOK {
@@ -227,90 +225,103 @@ func TestVerdict_endsAStoredOffer(t *testing.T) {
 	inWorld(t, func(w *world) {
 		dead, alive := w.node("dead"), w.node("alive")
 		dead.kill()
-		w.check(w.succeed(dead))
+		var offers []journal.Run
 		for _, from := range []*keeper{dead, alive} {
-			run := journal.Run{ID: identity.New(), Node: from.id, State: journal.RunQueued, Moves: 1, To: nodeB}
-			w.put(run, "r0")
-			w.runAt("r0", run.ID)
-			w.pass(forgottenAfter + 5*time.Second)
+			offers = append(offers, journal.Run{ID: identity.New(), Node: from.id, State: journal.RunQueued, Moves: 1, To: nodeB})
+			w.put(offers[len(offers)-1], "r0")
+		}
+		w.pass(time.Second)
+		w.replaceLeader()
+		w.check(w.succeed(dead))
+		w.pass(dispatch.AskEvery)
+		for _, run := range offers {
 			if got := w.runAt("r0", run.ID); got.State != journal.RunLost || got.NeverBegun {
-				w.Errorf("the offer of node %v is %+v", from.id, got)
+				w.Errorf("the offer of node %v is %+v", run.Node, got)
 			}
 		}
 	})
 }
 
-func TestKeepCancels_H6_reachTheNodeWithItsNextReceipt(t *testing.T) {
+func TestCancel_W11_reachesANodeThatIsBack(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		work, client := w.node("work"), w.node("client")
-		w.pass(2 * time.Second)
+		work := w.node("work")
+		run := w.runAt("r0", work.run(journal.RunRunning))
+		work.bus.Disconnect()
 		w.setAlive(work, false)
 		w.named("r2").stop()
-		cancel := journal.KeptCancel{ID: identity.New(), Node: work.id, Owner: "alice"}
-		w.check(client.KeepCancels(w.Context(), []journal.KeptCancel{cancel}))
+		cancel := queue.Cancel{ID: identity.New(), Owner: "alice", Reason: "mistake"}
+		_, err := w.client().Cancel(w.Context(), cancel)
+		w.check(err)
 		// None of the registrars that answer has got the cancel from the client.
 		for _, name := range []string{"r2", "r1"} {
 			w.replace(name)
 		}
 		w.named("r0").stop()
-		w.check(work.Confirm(w.Context()))
-		if got := work.taken(); !slices.Contains(got, cancel) {
+		work.bus.Reconnect()
+		w.setAlive(work, true)
+		w.pass(10 * time.Second)
+		if got := work.taken(); len(got) == 0 || got[0].ID != cancel.ID || got[0].Run != run.ID {
 			w.Errorf("the node has got %+v", got)
 		}
-		w.setAlive(work, true)
-		w.pass(3 * time.Second)
+		run.State = journal.RunCanceled
+		work.report(journal.RunRecord{Run: work.keep(run)})
+		w.pass(time.Second)
 		work.taken()
-		w.check(work.Confirm(w.Context()))
+		w.pass(10 * time.Second)
 		if len(work.taken()) > 0 {
-			w.Error("the cancel is still kept after its delivery")
+			w.Error("the cancel is repeated after the end of its run")
 		}
 	})
 }
 
-func TestKeepCancels_H6_holdBackReceiptsUntilAllAreDelivered(t *testing.T) {
+func TestCancel_W11_reachesMoreRunsThanANoticeNames(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		work, client := w.node("work"), w.node("client")
-		w.pass(2*time.Second + watchEvery/2)
-		var cancels []journal.KeptCancel
-		for range 2*journal.MaxCancels + 1 {
-			cancels = append(cancels, journal.KeptCancel{ID: identity.New(), Node: work.id, Run: identity.New()})
+		work := w.node("work")
+		x := queue.Exchange{Node: work.id}
+		for range 2*queue.MaxCancels + 1 {
+			x.States = append(x.States, journal.RunRecord{Run: work.keep(journal.Run{ID: identity.New(), State: journal.RunRunning})})
 		}
-		w.check(client.KeepCancels(w.Context(), cancels))
-		w.check(work.Confirm(w.Context()))
-		got := work.taken()
-		if slices.ContainsFunc(cancels, func(c journal.KeptCancel) bool { return !slices.Contains(got, c) }) {
-			w.Errorf("the node has got only %d cancels", len(got))
+		_, err := work.dispatcher.Ask(w.Context(), &x)
+		w.check(err)
+		_, err = w.client().Cancel(w.Context(), queue.Cancel{ID: identity.New(), Owner: "alice"})
+		w.check(err)
+		w.pass(time.Minute)
+		canceled := make(map[identity.UUID]bool)
+		for _, c := range work.taken() {
+			canceled[c.Run] = true
+		}
+		if len(canceled) != len(x.States) {
+			w.Errorf("the node has got only %d cancels", len(canceled))
 		}
 	})
 }
 
-func TestGiveReceipt_needsARegistrarThatHasCaughtUp(t *testing.T) {
+func TestStart_W1_needsARegistrarThatHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		r, receipts := w.registrar("r0", ""), 0
+		work, r := w.node("work"), w.registrar("r0", "")
 		w.cut(r, "r1", "r2")
-		for _, isQuick := range []bool{true, false} {
-			r.GiveReceipt(identity.NodeID{}, &journal.Report{Quick: isQuick}, func(journal.Receipt) { receipts++ })
-			w.pass(time.Millisecond)
+		for _, name := range []string{"r1", "r2"} {
+			w.memory.Cut(work.bus, w.named(name).bus)
 		}
-		if receipts > 0 {
-			w.Errorf("it has given %d receipts", receipts)
+		if _, err := work.start(0); !errors.Is(err, queue.ErrNoDispatcher) {
+			w.Errorf("the start ends with %v", err)
 		}
 	})
 }
 
-func TestKeepCancels_needAMajority(t *testing.T) {
+func TestCancelsAndFacts_needAMajority(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		client := w.node("client")
+		work := w.node("work")
 		w.named("r1").stop()
 		w.named("r2").stop()
-		if err := client.KeepCancels(w.Context(), []journal.KeptCancel{{ID: identity.New(), Owner: "alice"}}); !errors.Is(err, journal.ErrNoMajority) {
+		if _, err := w.client().Cancel(w.Context(), queue.Cancel{ID: identity.New(), Owner: "alice"}); !errors.Is(err, fault.ErrUnreachable) {
 			w.Errorf("a cancel ends with %v", err)
 		}
-		if err := client.Confirm(w.Context()); !errors.Is(err, journal.ErrNoMajority) {
+		if err := work.tryReport(journal.RunRecord{Run: work.keep(journal.Run{ID: identity.New(), State: journal.RunOK})}); !errors.Is(err, fault.ErrUnreachable) {
 			w.Errorf("a report ends with %v", err)
 		}
 	})
@@ -319,18 +330,20 @@ func TestKeepCancels_needAMajority(t *testing.T) {
 func TestPage_H2_callsARunLostThatItsNodeHasForgotten(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
-		run := journal.Run{ID: identity.New(), Node: w.node("work").id, State: journal.RunRunning}
-		w.put(run, names...)
+		work := w.node("work")
+		id := work.run(journal.RunRunning)
+		w.pass(5 * time.Second)
+		work.forget(id)
 		for _, want := range []string{journal.RunUnknown, journal.RunUnknown, journal.RunLost} {
-			if got := w.runAt("r0", run.ID); got.State != want || !got.Ended.IsZero() {
+			if got := w.runAt("r0", id); got.State != want || !got.Ended.IsZero() || got.SettlesAt.IsZero() != got.IsOver() {
 				w.Errorf("the run is %+v, want %s", got, want)
 			}
-			w.pass(forgottenAfter * 2 / 3)
+			w.pass(dispatch.AskEvery * 2 / 3)
 		}
 	})
 }
 
-func TestAddReport_H4_cancelsALostRunThatBeginsElsewhere(t *testing.T) {
+func TestBegin_H4_W7_cancelsALostRunThatBeginsElsewhere(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		from, to := w.node("from"), w.node("to")
@@ -339,7 +352,7 @@ func TestAddReport_H4_cancelsALostRunThatBeginsElsewhere(t *testing.T) {
 		w.check(w.succeed(from))
 		w.pass(5 * time.Second)
 		run.State, run.Moves = journal.RunRunning, 2
-		to.Report(journal.RunRecord{Run: to.keep(run)})
+		to.report(journal.RunRecord{Run: to.keep(run)})
 		w.pass(2 * time.Second)
 		if got := to.taken(); len(got) == 0 || !got[0].Selects(&run) {
 			w.Errorf("the node has got the cancels %+v", got)

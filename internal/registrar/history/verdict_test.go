@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/registrar/dispatch"
 	"github.com/tandem-actors/tandem/internal/registrar/dispatch/detector"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
 	"github.com/tandem-actors/tandem/transport"
@@ -22,6 +23,13 @@ func (w *world) client() *queue.Client {
 	bus := w.memory.Attach()
 	w.Cleanup(func() { bus.Close() })
 	return &queue.Client{Bus: bus}
+}
+
+// tell has the dispatcher store a run that has begun, in the name of its node.
+func (w *world) tell(run journal.Run) {
+	w.Helper()
+	_, err := w.client().Ask(w.Context(), requestWith(journal.RunRecord{Run: run}))
+	w.check(err)
 }
 
 // succeed says for a successor of k that k has ended.
@@ -37,7 +45,7 @@ func TestTimeout_H2_endsTheRunOfAVanishedMachine(t *testing.T) {
 			k := w.node("work")
 			plain := k.run(journal.RunRunning)
 			run := k.keep(journal.Run{ID: identity.New(), State: journal.RunRunning, Begun: time.Now(), KilledAfter: time.Minute})
-			k.Report(journal.RunRecord{Run: run})
+			k.report(journal.RunRecord{Run: run})
 			w.pass(20 * time.Second)
 			k.kill()
 			w.setAlive(k, !isEvicted)
@@ -66,16 +74,11 @@ func TestSilence_H2_endsAfterSevenDaysOfSeveralLeaderTerms(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		run := journal.Run{ID: identity.New(), Node: nodeA, State: journal.RunRunning}
-		w.put(run, names...)
+		w.tell(run)
 		p := detector.Checkpoint{Silent: map[identity.UUID]time.Duration{nodeA.UUID: detector.MaxSilence - time.Minute}}
 		note := &store.Note{ID: identity.New(), Kind: store.NoteCheckpoint, Data: queue.Marshal(p)}
 		w.check(w.named("r0").entries.Write(w.Context(), entries(&store.Entry{Note: note})))
-		for _, name := range names {
-			if w.named(name).isLeader() {
-				w.replace(name)
-				break
-			}
-		}
+		w.replaceLeader()
 		for _, want := range []string{"does not answer", "has been silent for 7 days" + queue.MayHaveSucceeded} {
 			w.pass(40 * time.Second)
 			if got := w.runAt("r1", run.ID); !strings.HasSuffix(got.Reason, want) {
@@ -85,31 +88,32 @@ func TestSilence_H2_endsAfterSevenDaysOfSeveralLeaderTerms(t *testing.T) {
 	})
 }
 
-func TestAudit_H2_findsAForgottenRunThatNobodyLists(t *testing.T) {
+func TestAudit_H2_W8_findsAForgottenRunThatNobodyLists(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		k := w.node("work")
 		kept, forgotten := k.run(journal.RunRunning), journal.Run{ID: identity.New(), Node: k.id, State: journal.RunRunning}
-		w.put(forgotten, names...)
-		w.pass(3*auditEvery + forgottenAfter)
+		w.tell(forgotten)
+		w.pass(dispatch.AskEvery)
 		if a, b := w.runAt("r0", kept).State, w.runAt("r0", forgotten.ID).State; a != journal.RunRunning || b != journal.RunLost {
 			w.Errorf("the runs are %s and %s, want running and lost", a, b)
 		}
 	})
 }
 
-func TestAudit_H2_alsoAsksANodeThatKeepsReporting(t *testing.T) {
+func TestAudit_H2_W8_alsoAsksANodeThatKeepsReporting(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(w *world) {
 		k := w.node("work")
-		forgotten := journal.Run{ID: identity.New(), Node: k.id, State: journal.RunRunning}
-		w.put(forgotten, names...)
-		const pause = auditEvery / 2
-		for range (auditAllEvery + auditEvery + forgottenAfter) / pause {
+		forgotten := k.run(journal.RunRunning)
+		w.pass(5 * time.Second)
+		k.forget(forgotten)
+		const pause = 3 * time.Second
+		for range dispatch.AskEvery/pause + 1 {
 			k.run(journal.RunOK)
 			w.pass(pause)
 		}
-		if got := w.runAt("r0", forgotten.ID).State; got != journal.RunLost {
+		if got := w.runAt("r0", forgotten).State; got != journal.RunLost {
 			w.Errorf("the run is %s, want lost", got)
 		}
 	})
@@ -160,7 +164,7 @@ func TestGone_H3_settlesOneInstanceAtOnceBesideADeadRegistrar(t *testing.T) {
 			w.Errorf("the runs are %q and %q, want only the first lost", a.Verdict(), b.Verdict())
 		}
 		late := journal.Run{ID: identity.New(), Node: k.id, State: journal.RunRunning}
-		w.put(late, "r1")
+		w.tell(late)
 		w.pass(3 * time.Second)
 		if got := w.runAt("r0", late.ID).State; got != journal.RunLost {
 			w.Errorf("a run whose report comes late is %s", got)
@@ -170,6 +174,8 @@ func TestGone_H3_settlesOneInstanceAtOnceBesideADeadRegistrar(t *testing.T) {
 
 func TestStore_S24_onlyATrueEndReplacesAVerdict(t *testing.T) {
 	eachStore(t, func(s subject) {
+		term := s.lead()
+		defer term.Close()
 		for steps, want := range map[string]string{
 			"verdict ok": "ok", "ok verdict": "ok", "running verdict ok verdict": "ok", "verdict listed ok": "ok",
 			"verdict running": "lost", "running verdict": "lost", "verdict returned": "lost", "verdict stopped": "lost",
@@ -192,7 +198,7 @@ func TestStore_S24_onlyATrueEndReplacesAVerdict(t *testing.T) {
 			}
 			if isNoted {
 				run.Moves += queue.CancelVersionStep
-				given.Waiting = &queue.Waiting{Cancel: new(queue.Cancel)}
+				given.Cancel = new(queue.Cancel)
 			}
 			all["verdict"], all["listed"] = given.Lose(time.Now(), "is silent"), partialEntry(all["ok"].Record.Run, store.FromList)
 			s.write(given)
@@ -202,7 +208,7 @@ func TestStore_S24_onlyATrueEndReplacesAVerdict(t *testing.T) {
 			tally := make(map[string]int)
 			err := s.Tallies(s.Context(), queue.TallyQuery{Batch: run.Batch}, func(t *queue.Tally) { tally[t.State] += t.Runs })
 			maps.DeleteFunc(tally, func(_ string, n int) bool { return n == 0 })
-			holder := sure[*journal.Claim](s.T)(s.Holder(s.Context(), given.Record.Key))
+			holder := s.holder(term, given.Record.Key)
 			got := s.whole(run.ID).State()
 			if got != want || err != nil || !maps.Equal(tally, map[string]int{want: 1}) || holder == nil || holder.Run != run.ID {
 				s.Errorf("%s: the run is %s, want %s; the tally is %v, %v; its key has %+v", steps, got, want, tally, err, holder)
@@ -224,7 +230,7 @@ func TestLoseByTime_leavesADoubtUntilTheNodeReports(t *testing.T) {
 	}
 }
 
-func TestLoss_namesTheCancel(t *testing.T) {
+func TestLoss_W11_namesTheCancel(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ isTree, isStored, isReported bool }{
 		{false, false, false},
@@ -234,10 +240,10 @@ func TestLoss_namesTheCancel(t *testing.T) {
 		{true, true, true},
 	} {
 		inWorld(t, func(w *world) {
-			k, client := w.node("work"), w.node("client")
+			k := w.node("work")
 			start := func() journal.Run {
 				run := k.keep(journal.Run{ID: identity.New(), By: "omar", State: journal.RunRunning, Begun: time.Now(), KilledAfter: time.Minute, Stored: c.isStored})
-				k.Report(journal.RunRecord{Run: run})
+				k.report(journal.RunRecord{Run: run})
 				return run
 			}
 			run, other := start(), start()
@@ -245,12 +251,13 @@ func TestLoss_namesTheCancel(t *testing.T) {
 			k.kill()
 			w.setAlive(k, false)
 			omar := identity.ActorID{Name: "omar", UUID: identity.New()}
-			cancel := journal.KeptCancel{ID: identity.New(), Node: k.id, Run: run.ID, By: omar, Reason: "wrong file" + strings.Repeat("é", 500)}
+			cancel := queue.Cancel{ID: identity.New(), Run: run.ID, By: omar, Reason: "wrong file" + strings.Repeat("é", 500)}
 			if c.isTree {
-				_, err := w.client().Ask(w.Context(), &queue.Tree{Root: run.ID, Cancel: queue.FromKept(&cancel)})
+				_, err := w.client().Ask(w.Context(), &queue.Tree{Root: run.ID, Cancel: &cancel})
 				w.check(err)
 			} else {
-				w.check(client.KeepCancels(w.Context(), []journal.KeptCancel{cancel}))
+				_, err := w.client().Cancel(w.Context(), cancel)
+				w.check(err)
 			}
 			if c.isReported {
 				w.check(w.succeed(k))

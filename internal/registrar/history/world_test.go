@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
+	"github.com/tandem-actors/tandem/internal/base/chans"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/registrar/history/store"
@@ -138,27 +140,43 @@ func (w *world) named(name string) *registrar {
 	return w.registrars[name]
 }
 
-// A keeper is a node that keeps runs.
+// A keeper is a node that keeps runs. It answers the dispatcher as a manager does, but cancels nothing.
 type keeper struct {
 	*journal.Node
-	id   identity.NodeID
-	bus  *transport.MemoryBus
-	kill func()
+	world *world
+	id    identity.NodeID
+	bus   *transport.MemoryBus
+	kill  func()
+
+	dispatcher *queue.Client
+	notices    chan queue.Notice
+	session    queue.Session // Only the goroutine that takes the notices uses it.
 
 	mu      sync.Mutex // Guards what follows.
 	runs    map[identity.UUID]journal.Run
+	isTold  map[identity.UUID]bool // The dispatcher has confirmed a fact about the run.
 	asked   int
-	cancels []journal.KeptCancel
+	cancels []queue.Cancel
 }
 
 func (w *world) node(name string) *keeper {
-	k := &keeper{id: identity.NodeID{Name: name, UUID: identity.New()}, bus: w.memory.Attach(), runs: make(map[identity.UUID]journal.Run)}
+	k := &keeper{world: w, id: identity.NodeID{Name: name, UUID: identity.New()}, bus: w.memory.Attach(), runs: make(map[identity.UUID]journal.Run)}
+	k.isTold = make(map[identity.UUID]bool)
 	k.Node = journal.NewNode(k.id)
 	w.check(k.Serve(k.bus, "", nothingRuns))
 	k.KeepRuns(k)
 	ctx, stop := context.WithCancel(context.Background())
 	var publishing sync.WaitGroup
 	publishing.Go(func() { k.Publish(ctx) })
+	k.dispatcher, k.notices = queue.ClientOf(k.Node), make(chan queue.Notice, 16)
+	_, err := k.bus.Subscribe(queue.NoticeSubject("", k.id.UUID), "", func(_, _ string, data []byte) {
+		var n queue.Notice
+		if queue.Unmarshal(data, &n) == nil {
+			chans.TrySend(k.notices, n)
+		}
+	})
+	w.check(err)
+	publishing.Go(func() { k.takeNotices(ctx) })
 	k.kill = sync.OnceFunc(func() {
 		k.bus.Kill()
 		stop()
@@ -191,14 +209,64 @@ func (k *keeper) RunsWith(ids []identity.UUID) []journal.Run {
 	return slices.DeleteFunc(k.Runs(), func(r journal.Run) bool { return !slices.Contains(ids, r.ID) })
 }
 
-func (k *keeper) TakeCancels(cancels []journal.KeptCancel) {
+func (k *keeper) takeNotices(ctx context.Context) {
+	for {
+		select {
+		case n := <-k.notices:
+			k.answer(ctx, &n)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// answer returns the runs that the node lacks, and says in a new session which ones work.
+func (k *keeper) answer(ctx context.Context, n *queue.Notice) {
+	k.takeCancels(n.Cancels)
+	x := queue.Exchange{Node: k.id, Seen: new(queue.Position)}
+	runs := k.copyRuns()
+	for _, r := range n.Expected {
+		if _, isKept := runs[r.Run]; !isKept {
+			x.Returned = append(x.Returned, queue.Return{Run: r.Run, Version: r.Version, IsMissing: true})
+		}
+	}
+	if !n.AsksPosition && x.Returned == nil {
+		return
+	}
+	a, err := k.dispatcher.Try(ctx, &x)
+	if err != nil || a.Session == k.session {
+		return
+	}
+	k.session, x.Returned = a.Session, nil
+	for _, r := range k.copyRuns() {
+		if r.State == journal.RunRunning && !k.isUntold(r.ID) {
+			x.States = append(x.States, journal.RunRecord{Run: r})
+		}
+	}
+	a, _ = k.dispatcher.Try(ctx, &x)
+	k.takeCancels(a.Cancels)
+}
+
+func (k *keeper) copyRuns() map[identity.UUID]journal.Run {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return maps.Clone(k.runs)
+}
+
+func (k *keeper) isUntold(id identity.UUID) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return !k.isTold[id]
+}
+
+func (k *keeper) takeCancels(cancels []queue.Cancel) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.cancels = append(k.cancels, cancels...)
 }
 
 // taken returns the cancels that the node has got since the last call.
-func (k *keeper) taken() (cancels []journal.KeptCancel) {
+func (k *keeper) taken() (cancels []queue.Cancel) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	cancels, k.cancels = k.cancels, nil
@@ -227,8 +295,52 @@ func (k *keeper) keep(r journal.Run) journal.Run {
 func (k *keeper) run(state string) identity.UUID {
 	r := k.keep(journal.Run{ID: identity.New(), State: state, Since: time.Now()})
 	r.Summary = "secret"
-	k.Report(journal.RunRecord{Run: r, Args: []byte(`"secret"`), Result: []byte("42")})
+	k.report(journal.RunRecord{Run: r, Args: []byte(`"secret"`), Result: []byte("42")})
 	return r.ID
+}
+
+// forget takes a run from the node, without a report.
+func (k *keeper) forget(id identity.UUID) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.runs, id)
+}
+
+// report has the dispatcher store a record of the node.
+func (k *keeper) report(r journal.RunRecord) {
+	k.world.Helper()
+	k.world.check(k.tryReport(r))
+}
+
+func (k *keeper) tryReport(r journal.RunRecord) error {
+	a, err := k.dispatcher.Ask(k.world.Context(), requestWith(r))
+	k.takeCancels(a.Cancels)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.isTold[r.Run.ID] = err == nil
+	return err
+}
+
+// requestWith returns the request in which a node tells the dispatcher about r.
+func requestWith(r journal.RunRecord) queue.Request {
+	switch {
+	case r.Run.State == journal.RunQueued:
+		return &queue.Add{Way: queue.AtNode, Record: r}
+	case r.Run.IsOver():
+		return &queue.Exchange{Node: r.Run.Node, Ended: []journal.RunRecord{r}}
+	}
+	return &queue.Exchange{Node: r.Run.Node, States: []journal.RunRecord{r}}
+}
+
+// replaceLeader begins a new leader term, in which the dispatcher loads the store again.
+func (w *world) replaceLeader() {
+	for _, name := range names {
+		if r := w.named(name); r != nil && r.isLeader() {
+			w.replace(name)
+			return
+		}
+	}
+	w.Fatal("no registrar leads")
 }
 
 // stateAt returns the state of a run as a registrar finds it by the end of its id, or the doubt about it.
