@@ -31,8 +31,7 @@ func (b *handlerBus) Publish(subject, _ string, data []byte) error {
 // fuzzFinder finds more than fits into a message.
 type fuzzFinder struct{}
 
-func (fuzzFinder) Page(RunQuery) RunList       { return RunList{Runs: slices.Repeat([]Run{fuzzRun}, 32)} }
-func (fuzzFinder) Holder(Hash) (*Claim, error) { return &Claim{Run: fuzzID}, nil }
+func (fuzzFinder) Page(RunQuery) RunList { return RunList{Runs: slices.Repeat([]Run{fuzzRun}, 32)} }
 
 func (fuzzFinder) Record(identity.UUID) (*RunRecord, string) {
 	return &RunRecord{Run: fuzzRun, Result: make([]byte, 4096)}, ""
@@ -51,7 +50,6 @@ func FuzzRegistrarQuestion_getsAnAnswerThatFits(f *testing.F) {
 	add(encode(ExplainQuestion{ID: Short(fuzzID)}), s.explain())
 	add(encode(HistoryQuestion{Runs: &RunQuery{By: "alice"}}), s.history())
 	add(encode(HistoryQuestion{Record: fuzzID}), s.history())
-	add(encode(HistoryQuestion{Key: Hash{1}}), s.history())
 	add([]byte(Short(fuzzID)), s.locate())
 	add([]byte("alice"), s.owned())
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -192,9 +192,12 @@ func (c *Collector) receive(subject, reply string, data []byte) {
 	if err := decoder.Unmarshal(data, &b); err != nil || b.check(c.subjects.sender(subject)) != nil {
 		return // Only a faulty node sends an invalid batch.
 	}
-	if b.IsGreeting || b.Tails != nil || b.Calls != nil {
+	if b.Tails != nil || b.Calls != nil {
 		c.keep(&b, reply)
 		return
+	}
+	if h := c.cfg.History; b.IsGreeting && h != nil {
+		h.Greet(b.Node, b.Takes)
 	}
 	last := c.advance(&b)
 	if b.After > last {

@@ -51,7 +51,6 @@ type fuzzKeeper struct{}
 func (fuzzKeeper) Runs() []Run                      { return []Run{fuzzRun} }
 func (fuzzKeeper) Output(identity.UUID, int) []byte { return []byte("output") }
 func (fuzzKeeper) RunsWith([]identity.UUID) []Run   { return []Run{fuzzRun} }
-func (fuzzKeeper) TakeCancels([]KeptCancel)         {}
 func (fuzzKeeper) TakesQueued() bool                { return false }
 
 // mustShow fails if the HTTP API could not write v.

@@ -52,7 +52,7 @@ func (c *Collector) remember(e *Event) {
 	}
 }
 
-// keep passes the greeting, the tails or the failed calls in b to the history, and answers on the subject reply once that
+// keep passes the tails or the failed calls in b to the history, and answers on the subject reply once that
 // has them. The node repeats a batch whose answer is lost.
 func (c *Collector) keep(b *batch, reply string) {
 	h := c.cfg.History
@@ -73,8 +73,6 @@ func (c *Collector) keep(b *batch, reply string) {
 		}
 		h.CountDroppedCalls(b.Calls.Dropped)
 		confirm()
-	default:
-		h.Greet(b.Node, b.Takes)
 	}
 }
 

@@ -24,7 +24,17 @@ func (n *Node) KeepRuns(k RunKeeper) {
 	n.runs = k
 	n.mu.Unlock()
 	n.takes.Store(k.TakesQueued())
-	_ = n.send(&batch{IsGreeting: true, Takes: n.takes.Load()}) // A registrar that misses it asks the node.
+	n.sendState()
+}
+
+// sendState tells the collectors the number of the last published event, and whether the node keeps runs. One that misses
+// that gets it with its next poll.
+func (n *Node) sendState() {
+	n.mu.Lock()
+	keepsRuns := n.runs != nil
+	n.mu.Unlock()
+	last := n.published.Load()
+	_ = n.send(&batch{After: last, To: last, IsGreeting: keepsRuns, Takes: n.takes.Load()})
 }
 
 // SaveTails sends the registrars an encoded runs.TailReport, and waits until one has stored it.

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
 
@@ -28,34 +27,14 @@ func (b *narrowBus) Request(_ context.Context, _ string, data []byte) ([]byte, e
 	return nil, nil
 }
 
-func TestReport_isNotShortenedForASmallBroker(t *testing.T) {
+func TestReportCall_isNotShortenedForASmallBroker(t *testing.T) {
 	t.Parallel()
 	const size = 60_000
-	for name, send := range map[string]func(*Node, *RunRecord) error{
-		"run": func(n *Node, r *RunRecord) error {
-			_, err := n.sendReport(t.Context(), []*letter{{Value: r}}, Report{})
-			return err
-		},
-		"call": func(n *Node, r *RunRecord) error {
-			return n.sendCalls(t.Context(), &callReport{Records: []*RunRecord{r}})
-		},
-	} {
-		n, bus := NewNode(fuzzNode), &narrowBus{most: oversize.MaxRequest}
-		n.bus = bus
-		err := send(n, &RunRecord{Run: fuzzRun, Args: make([]byte, size), Result: make([]byte, size)})
-		if got := len(bus.published); err != nil || got <= 2*size {
-			t.Errorf("a %s has %d bytes: %v", name, got, err)
-		}
-	}
-}
-
-func TestKeepCancels_fitsLongReasonsIntoMessages(t *testing.T) {
-	t.Parallel()
-	n := NewNode(fuzzNode)
-	n.bus = new(narrowBus)
-	data, sent := n.encodeCancels(slices.Repeat([]KeptCancel{{Reason: strings.Repeat("x", maxText)}}, MaxCancels))
-	if len(data) > n.bus.MaxPayload() || len(sent) == 0 {
-		t.Errorf("%d cancels take %d bytes", len(sent), len(data))
+	n, bus := NewNode(fuzzNode), &narrowBus{most: oversize.MaxRequest}
+	n.bus = bus
+	err := n.sendCalls(t.Context(), &callReport{Records: []*RunRecord{{Run: fuzzRun, Args: make([]byte, size), Result: make([]byte, size)}}})
+	if got := len(bus.published); err != nil || got <= 2*size {
+		t.Errorf("a call has %d bytes: %v", got, err)
 	}
 }
 
@@ -67,8 +46,8 @@ func TestAnswer_isShortenedOnlyForRegistrarsThatTakeNoPieces(t *testing.T) {
 		id := identity.New()
 		k.runs[id] = Run{ID: id, Reason: strings.Repeat("x", maxText)}
 	}
-	n.KeepRuns(k)
 	n.bus = bus
+	n.KeepRuns(k)
 	for reply, isWhole := range map[string]bool{"_INBOX.a" + oversize.Mark: true, "_INBOX.a": false} {
 		n.answer("", reply, must.Get(encoder.Marshal(question{Runs: &RunQuery{Limit: MaxPage}})))
 		if got := len(bus.published); got > bus.MaxPayload() != isWhole {

@@ -178,7 +178,7 @@ func (n *Node) Publish(ctx context.Context) {
 			case <-next.Changed:
 				continue
 			case <-n.polled:
-				_ = n.send(&batch{After: n.published.Load(), To: n.published.Load()}) // If this fails, the collector polls again.
+				n.sendState()
 			case <-ctx.Done():
 				return
 			}

@@ -54,16 +54,3 @@ func FuzzHideStdin_leavesACutSummaryWithoutInput(f *testing.F) {
 		}
 	})
 }
-
-func FuzzReceipt_countsOnlyIfItCanBeRead(f *testing.F) {
-	f.Add(must.Get(encoder.Marshal(Receipt{Cancels: []KeptCancel{{Run: fuzzID}}})))
-	f.Add([]byte{wireVersion})
-	f.Fuzz(func(t *testing.T, data []byte) {
-		got := make(chan Receipt, 1)
-		table := receiptTable{waiting: map[string]chan Receipt{"1": got}}
-		table.receive("receipt.1", "", data)
-		if isReadable := decoder.Unmarshal(data, new(Receipt)) == nil; isReadable != (len(got) == 1) {
-			t.Errorf("the message counts as %d receipts; readable: %t", len(got), isReadable)
-		}
-	})
-}

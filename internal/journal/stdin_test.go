@@ -26,14 +26,13 @@ func TestWithoutStdin_keepsTheRest(t *testing.T) {
 	}
 }
 
-func TestReport_losesStandardInputAtTheRegistrar(t *testing.T) {
+func TestCheck_removesStandardInput(t *testing.T) {
 	t.Parallel()
 	const arg = `{"args":["shop"],"stdin":"secret"}`
-	report := Report{Records: []RunRecord{{Run: Run{State: RunOK, Summary: arg}, Args: []byte(arg), Options: []byte(`{"no_input":true,"kill":true}`)}}}
-	if err := report.check(Run{}.Node); err != nil {
+	r := RunRecord{Run: Run{State: RunOK, Summary: arg}, Args: []byte(arg), Options: []byte(`{"no_input":true,"kill":true}`)}
+	if err := r.Check(Run{}.Node); err != nil {
 		t.Fatal(err)
 	}
-	r := report.Records[0]
 	if strings.Contains(r.Run.Summary+string(r.Args), "secret") || string(r.Options) != `{"had_input":true,"kill":true}` {
 		t.Errorf("the record has %s, %s and %s", r.Run.Summary, r.Args, r.Options)
 	}

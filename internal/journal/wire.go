@@ -85,7 +85,7 @@ type batch struct {
 	Direct []identity.UUID `cbor:"9,keyasint,omitempty"` // The nodes with a direct connection.
 	// Output answers question.Output.
 	Output []byte `cbor:"8,keyasint,omitempty"`
-	// IsGreeting says that the node keeps runs. Such a batch has nothing else, except for Takes.
+	// IsGreeting says that the node keeps runs. It repeats that in the answer to each poll.
 	IsGreeting bool `cbor:"24,keyasint,omitempty"`
 	// IsOpener answers a question for a whole ID: the node has started that work, and all of its contexts are on
 	// Callees.
