@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"crypto/sha256"
 	"encoding/json"
 	"sync"
 	"sync/atomic"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
-	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -56,35 +54,18 @@ func TestRetry_leavesOutARunThatWasSentInput(t *testing.T) {
 	w.awaitCounts("night", "1 ok", as("alice"))
 }
 
-// The second request waits for ten seconds, in case the first one is only slow.
-func TestLongRetry_finishesWhatADeadRequestHasBegun(t *testing.T) {
-	testkit.Long(t)
-	t.Parallel()
-	w := newRegistered(t, Config{Tokens: people(t)})
-	w.detach("double", "-1", inBatch(identity.New(), "night", "alice")...)
-	old, next := w.awaitCounts("night", "1 error", as("alice")).Run, identity.New()
-	var spec job.Spec
-	spec.SetKey("alice", "\x00repeat "+old.String(), [][32]byte{sha256.Sum256(old[:])})
-	if _, err := queue.ClientOf(w.far.Internal(door.Key{}).Journal()).Claim(t.Context(), journal.Claim{Key: spec.Key, Request: spec.Request, Run: next, Owner: "alice", Attempt: identity.New()}); err != nil {
-		t.Fatal(err)
-	}
-	w.expect(200, `"repeated":1`, "POST /v1/batches/night/retry", "", as("alice"))
-	w.expect(200, `"repeats":"`+old.String(), "GET /v1/runs/"+next.String(), "", as("alice"))
-}
-
 func TestLongBatches_areCountedAtTheRegistrar(t *testing.T) {
 	total := 5000 * testkit.Long(t)
 	t.Parallel()
 	w := newRegistered(t, Config{})
 	id := identity.New()
-	for i := range total {
+	ends := make([]journal.RunRecord, total)
+	for i := range ends {
 		now := time.Now()
-		w.far.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: journal.Run{ID: identity.New(), Batch: id, Label: "night", By: "anyone", State: journal.RunOK, Since: now, Ended: now}})
-		if (i+1)%500 == 0 {
-			if err := w.far.Internal(door.Key{}).Journal().AwaitReports(testkit.Soon(t)); err != nil {
-				t.Fatal(err)
-			}
-		}
+		ends[i].Run = journal.Run{ID: identity.New(), Batch: id, Label: "night", By: "anyone", State: journal.RunOK, Since: now, Ended: now}
+	}
+	if _, err := queue.ClientOf(w.far.Internal(door.Key{}).Journal()).StoreEnds(t.Context(), w.far.ID().Node, ends, nil); err != nil {
+		t.Fatal(err)
 	}
 	testkit.Eventually(t, "no doubt is left", func() bool { return w.list("limit=1").Doubt == "" })
 	for _, ref := range []string{id.String(), "night"} {

@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -144,8 +145,9 @@ func TestRuns_cancelOfBatchAdmitsRunsThatItCannotReach(t *testing.T) {
 	batch := identity.New()
 	w.detach("repeat", "0", queued, "X-Tandem-Batch: "+batch.String())
 	gone := w.node(cluster.Config{Name: "gone", Join: w.join})
-	gone.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: journal.Run{ID: identity.New(), By: "anyone", Batch: batch, State: journal.RunQueued, Since: time.Now()}})
-	if err := errors.Join(gone.Internal(door.Key{}).Journal().AwaitReports(t.Context()), gone.Close()); err != nil {
+	run := journal.Run{ID: identity.New(), By: "anyone", Batch: batch, Node: gone.ID().Node, State: journal.RunQueued, Since: time.Now()}
+	_, err := queue.ClientOf(gone.Internal(door.Key{}).Journal()).Ask(t.Context(), &queue.Add{Way: queue.AtNode, Record: journal.RunRecord{Run: run}})
+	if err := errors.Join(err, gone.Close()); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Eventually(w, "a run on a silent node", func() bool { return len(w.list("state=unknown").Runs) == 1 })

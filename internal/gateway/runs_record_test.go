@@ -3,14 +3,12 @@ package gateway
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/mcptool"
 	"github.com/tandem-actors/tandem/internal/job/pool"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -55,7 +53,7 @@ func TestRuns_showWhyTheyFailedToTheirReaders(t *testing.T) {
 
 	other := &world{T: t, near: w.node(cluster.Config{Name: "other", Join: w.join})}
 	other.serve(Config{Tokens: people(t)})
-	if err := errors.Join(w.near.Internal(door.Key{}).Journal().AwaitReports(testkit.Soon(t)), w.near.Close()); err != nil {
+	if err := w.near.Close(); err != nil {
 		t.Fatal(err)
 	}
 	check(other, "")

@@ -29,7 +29,13 @@ func newRegistered(t *testing.T, cfg Config, options ...manager.Option) *world {
 // newWithKeys is newRegistered for a cluster with that directory of keys.
 func newWithKeys(t *testing.T, dir string, cfg Config, options ...manager.Option) *world {
 	t.Helper()
-	w := &world{T: t, join: registrartest.StartWithKeys(t, dir)}
+	return newAt(t, registrartest.StartWithKeys(t, dir), dir, cfg, options...)
+}
+
+// newAt is newWithKeys for the registrar at the URL join.
+func newAt(t *testing.T, join, dir string, cfg Config, options ...manager.Option) *world {
+	t.Helper()
+	w := &world{T: t, join: join}
 	w.far = w.node(cluster.Config{Name: "far", Join: w.join, Keys: dir})
 	w.near = w.node(cluster.Config{Name: "near", Join: w.join, Keys: dir})
 	m, err := manager.New(w.near, manager.Limits{}, slog.New(slog.DiscardHandler), options...)

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandem-actors/tandem/internal/journal"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
 func TestExplainStart_answersARefusedKey(t *testing.T) {
 	t.Parallel()
-	err := ExplainStart(fmt.Errorf("%w: its history has no room for more keys", journal.ErrKeyRefused))
+	err := ExplainStart(fmt.Errorf("%w: its history has no room for more keys", runs.ErrKeyRefused))
 	problem, ok := errors.AsType[*web.Problem](err)
 	if !ok {
 		t.Fatalf("%v is no problem for a client", err)

@@ -44,14 +44,14 @@ func TestQueue_blamesTheIDOnlyIfItIsReserved(t *testing.T) {
 	}
 }
 
-func TestList_isCompleteIfOnlyANodeIsSilent(t *testing.T) {
+func TestList_isCompleteOnlyWithoutADoubt(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		list       journal.RunList
 		isComplete bool
 	}{
-		"the field":     {journal.RunList{Doubt: "other words", Silent: identity.NodeID{Name: "a", UUID: identity.New()}}, true},
-		"another doubt": {journal.RunList{Doubt: "other words"}, false},
+		"a silent node": {journal.RunList{Runs: []journal.Run{{ID: identity.New(), State: journal.RunUnknown}}}, true},
+		"a doubt":       {journal.RunList{Doubt: "other words"}, false},
 	} {
 		a := tryAt(t, runapi.Request{Op: runapi.List}, func(w http.ResponseWriter) {
 			if err := json.NewEncoder(w).Encode(api.RunsOf(c.list, nil)); err != nil {

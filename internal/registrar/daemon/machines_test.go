@@ -59,7 +59,10 @@ func TestMachine_M1_asksAboutWorkOnlyByItsWholeID(t *testing.T) {
 	trusted := node(t, cluster.Config{Name: "trusted", Join: p.urls[0], Keys: p.shared})
 	machine := node(t, cluster.Config{Name: "machine", Join: p.urls[1], Keys: p.own})
 	run := journal.Run{ID: identity.New(), Node: trusted.ID().Node, Actor: trusted.ID(), By: "alice", State: journal.RunOK, Ended: time.Now()}
-	trusted.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
+	testkit.Retry(t, func() error {
+		_, err := queue.ClientOf(trusted.Internal(door.Key{}).Journal()).StoreEnds(t.Context(), run.Node, []journal.RunRecord{{Run: run}}, nil)
+		return err
+	})
 	lists := func(n *cluster.Node, q journal.RunQuery) error {
 		q.Limit = 10
 		list, err := n.Internal(door.Key{}).Journal().FindRuns(testkit.Soon(t), q)

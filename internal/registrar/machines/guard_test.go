@@ -144,7 +144,7 @@ func TestGuard_M1_refusesOnlyMachinesAndSaysWhy(t *testing.T) {
 
 func TestGuard_M1_letsNoMachineDeclareRunsLost(t *testing.T) {
 	atGate(t, func(g *gate) {
-		loss := queue.Marshal(wireRequest{Loss: &queue.Loss{Node: trustedNode, Runs: []identity.UUID{{1}}}})
+		loss := queue.Marshal(wireRequest{Loss: &queue.Loss{Node: trustedNode}})
 		g.want("handled", "queue", trustedInbox, loss)
 		handled, data := g.ask("queue", machineInbox, loss)
 		var a queue.Answer

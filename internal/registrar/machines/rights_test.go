@@ -40,12 +40,11 @@ type wireRequest struct {
 	Release  *queue.Selection       `cbor:"10,keyasint,omitempty"`
 	Status   bool                   `cbor:"11,keyasint,omitempty"`
 	IsSample bool                   `cbor:"13,keyasint,omitempty"`
-	Claim    *journal.Claim         `cbor:"14,keyasint,omitempty"`
 	Size     *queue.Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *queue.Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID        `cbor:"22,keyasint,omitempty"`
 	Tree     *queue.Tree            `cbor:"23,keyasint,omitempty"`
-	Join     *journal.Run           `cbor:"24,keyasint,omitempty"`
+	Share    *queue.Share           `cbor:"24,keyasint,omitempty"`
 	Loss     *queue.Loss            `cbor:"25,keyasint,omitempty"`
 	Waiters  []queue.Waiter         `cbor:"26,keyasint,omitempty"`
 	Schedule *queue.ScheduleRequest `cbor:"40,keyasint,omitempty"`
@@ -103,16 +102,16 @@ func TestRights_M1_decideOnEachFieldOfEachQuestion(t *testing.T) {
 	t.Parallel()
 	id := identity.New()
 	wantFields(t, rules()["queue"].allows, wireRequest{},
-		"Sent IsSample Declare Declared Exchange Fetch Gone Add Upload Claim Join Await Tree Forecast",
+		"Sent IsSample Declare Declared Exchange Fetch Gone Add Upload Share Await Tree Forecast",
 		"Cancel Batch Release Status Size Loss Waiters Schedule")
 	// An allowed field covers no other.
 	wantFields(t, rules()["queue"].allows, wireRequest{Exchange: new(queue.Exchange)}, "Sent IsSample Exchange",
-		"Declare Declared Fetch Gone Add Upload Claim Join Await Tree Forecast Cancel Batch Release Status Size Loss Waiters Schedule")
+		"Declare Declared Fetch Gone Add Upload Share Await Tree Forecast Cancel Batch Release Status Size Loss Waiters Schedule")
 	allowsQuery := func(data []byte) bool {
 		return rules()["history"].allows(queue.Marshal(journal.HistoryQuestion{Runs: new(decodeOrZero[journal.RunQuery](data))}))
 	}
 	wantFields(t, allowsQuery, journal.RunQuery{Batch: id}, "ID Tree Batch By Active States Label Since Until Before Limit Private", "Calls Waits")
-	wantFields(t, rules()["history"].allows, journal.HistoryQuestion{}, "Record Key", "Runs")
+	wantFields(t, rules()["history"].allows, journal.HistoryQuestion{}, "Record", "Runs")
 	wantFields(t, rules()["ids"].allows, runs.IDQuestion{ID: id.String()}, "RunOwner BatchOwner Owns", "ID")
 }
 

@@ -92,8 +92,8 @@ func (w *world) LoseRunsOf(node identity.UUID, how string) error {
 	return nil
 }
 
-func (w *world) ReleaseNode(_ context.Context, node identity.UUID) (bool, error) {
-	return node != w.busy, nil
+func (w *world) HasOpenRuns(_ context.Context, node identity.UUID) (bool, error) {
+	return node == w.busy, nil
 }
 
 // A server is a tracker and its broker.

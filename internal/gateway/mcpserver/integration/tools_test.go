@@ -25,9 +25,10 @@ import (
 
 func TestTools(t *testing.T) {
 	w := newWorld(t)
+	t.Run("runs", func(t *testing.T) { testRuns(w.agent(t)) }) // It needs a history without runs.
 	for name, test := range map[string]func(*agent){
 		"answers": testAnswers, "failures": testFailures, "descriptions": testDescriptions, "traces": testTraces,
-		"runs": testRuns, "longRuns": testLongRuns, "serverProgress": testServerProgress,
+		"longRuns": testLongRuns, "serverProgress": testServerProgress,
 		"serverCancel": testServerCancel, "sharedServerCancel": testSharedServerCancel,
 	} {
 		t.Run(name, func(t *testing.T) { test(w.agent(t)) })

@@ -10,10 +10,8 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
-	"github.com/tandem-actors/tandem/internal/testkit"
 	"github.com/tandem-actors/tandem/internal/testkit/browser"
 	"github.com/tandem-actors/tandem/internal/trust/keys"
 )
@@ -42,9 +40,8 @@ func TestFailuresPage_filtersByClickAndShowsNamesAsText(t *testing.T) {
 		}
 		for range times {
 			run.ID = identity.New()
-			n.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
+			storeRuns(t, n, run)
 		}
-		testkit.Eventually(t, "stored runs", func() bool { return n.Internal(door.Key{}).Journal().IsReported(run.ID) })
 	}
 	report(55, healthy, function, journal.RunOK, "")
 	report(1, healthy, "crop", journal.RunFailed, "too small")

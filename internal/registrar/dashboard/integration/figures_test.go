@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/testkit"
 )
@@ -26,6 +25,7 @@ func TestLongRoutes_countAndSearchALargeBatch(t *testing.T) {
 	total := *manyRuns
 	began := time.Now()
 	var run journal.Run
+	var runs []journal.Run
 	for i := range total {
 		run = journal.Run{
 			ID: identity.New(), Actor: identity.ActorID{Name: "player", UUID: batch, Node: o.node.ID().Node}, Endpoint: "play", By: "alice", Batch: batch,
@@ -34,9 +34,10 @@ func TestLongRoutes_countAndSearchALargeBatch(t *testing.T) {
 		if i%10 == 0 {
 			run.State, run.Reason = journal.RunFailed, fmt.Sprintf("player@one: no frame %d in /in/clip-%d.mov", i, i)
 		}
-		o.node.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
+		runs = append(runs, run)
 		if i%1000 == 999 || i == total-1 {
-			o.until("the reports", func() bool { return o.node.Internal(door.Key{}).Journal().AwaitReports(t.Context()) == nil })
+			storeRuns(t, o.node, runs...)
+			runs = nil
 		}
 	}
 	alice.expect("dashboard/runs/"+identity.New().String(), "", http.StatusNotFound) // This waits until the registrar has no doubt.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/registrar/httpapi"
@@ -25,7 +24,7 @@ func TestPage_showsAndFindsKeysAsPeopleWroteThem(t *testing.T) {
 		ID: identity.New(), Actor: identity.ActorID{Name: entity, UUID: identity.New(), Node: n.ID().Node}, Endpoint: "say", By: "alice", Node: n.ID().Node,
 		State: journal.RunFailed, Reason: entity + "@one: " + entity + "@two: closed", Since: now, Begun: now, Ended: now,
 	}
-	n.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
+	storeRuns(t, n, run)
 	p := open(t, w.HTTPURL)
 	for path, selector := range map[string]string{
 		"/": "#failures", "/runs/" + run.ID.String(): "h1", "/runs?q=" + url.QueryEscape(shown+"/say"): "#run-list",
@@ -56,7 +55,7 @@ func TestPage_showsNoInternalNames(t *testing.T) {
 		ID: identity.New(), Actor: identity.ActorID{Name: "ffmpeg", UUID: identity.New(), Node: n.ID().Node}, Endpoint: "run:exec", By: "alice", Node: n.ID().Node,
 		State: journal.RunFailed, Reason: reason, Since: now, Begun: now, Ended: now,
 	}
-	n.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
+	storeRuns(t, n, run)
 	p := open(t, w.HTTPURL)
 	for path, texts := range map[string][]string{
 		"/": {reason, "1 actor"}, "/runs/" + run.ID.String(): {reason}, "/failures": {reason},

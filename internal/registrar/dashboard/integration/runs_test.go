@@ -9,6 +9,7 @@ import (
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/registrar/daemon"
 	"github.com/tandem-actors/tandem/internal/testkit"
@@ -19,11 +20,31 @@ type keptRuns []journal.Run
 
 func (k keptRuns) Runs() []journal.Run            { return slices.Clone(k) }
 func (keptRuns) Output(identity.UUID, int) []byte { return nil }
-func (keptRuns) TakeCancels([]journal.KeptCancel) {}
 func (keptRuns) TakesQueued() bool                { return false }
 
 func (k keptRuns) RunsWith(ids []identity.UUID) []journal.Run {
 	return slices.DeleteFunc(k.Runs(), func(r journal.Run) bool { return !slices.Contains(ids, r.ID) })
+}
+
+// storeRuns has the dispatcher store runs as those of n.
+func storeRuns(t *testing.T, n *cluster.Node, runs ...journal.Run) {
+	t.Helper()
+	dispatcher, node := queue.ClientOf(n.Internal(door.Key{}).Journal()), n.ID().Node
+	var ends []journal.RunRecord
+	for _, run := range runs {
+		run.Node = node
+		record := journal.RunRecord{Run: run}
+		if run.IsOver() {
+			ends = append(ends, record)
+			continue
+		}
+		var r queue.Request = &queue.Exchange{Node: node, States: []journal.RunRecord{record}}
+		if run.State == journal.RunQueued {
+			r = &queue.Add{Way: queue.AtNode, Record: record}
+		}
+		testkit.Retry(t, func() error { _, err := dispatcher.Ask(t.Context(), r); return err })
+	}
+	testkit.Retry(t, func() error { _, err := dispatcher.StoreEnds(t.Context(), node, ends, nil); return err })
 }
 
 // The morning after a batch, the page finds its one failure behind many newer runs. It shows the command that waits
@@ -60,9 +81,7 @@ func TestPage_listsAndFiltersRunsAndShowsClientsApart(t *testing.T) {
 	}
 	add(journal.RunQueued, "trailers", "-i next.mov", "")
 	n.Internal(door.Key{}).Journal().KeepRuns(runs)
-	for _, run := range runs {
-		n.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
-	}
+	storeRuns(t, n, runs...)
 
 	p := open(t, w.HTTPURL)
 	p.Shows("#size", "2 nodes")

@@ -31,6 +31,7 @@ func TestLongPage_largeCluster(t *testing.T) {
 		if i*runsOfEach%batchSize == 0 {
 			batch = identity.New()
 		}
+		var runs []journal.Run
 		for k := range runsOfEach {
 			now := time.Now()
 			run := journal.Run{
@@ -42,11 +43,9 @@ func TestLongPage_largeCluster(t *testing.T) {
 				run.Reason = fmt.Sprintf("page %d is empty", k)
 				failed = run.ID
 			}
-			n.Internal(door.Key{}).Journal().Report(journal.RunRecord{Run: run})
+			runs = append(runs, run)
 		}
-		if i%10 == 9 { // No cluster ends so many runs at once.
-			testkit.Eventually(t, "stored runs", func() bool { return n.Internal(door.Key{}).Journal().IsReported(failed) })
-		}
+		storeRuns(t, n, runs...)
 	}
 	p := open(t, w.HTTPURL+"/batches")
 	p.Until(`document.querySelector("#batches")?.textContent.split("20,000 of 20,000").length === 6`)
