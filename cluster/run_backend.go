@@ -80,6 +80,14 @@ func (n nodeBackend) Try(ctx context.Context, r runapi.Request) (a runapi.Answer
 	return n.tryElsewhere(ctx, r)
 }
 
+// Watch implements [runapi.Watcher]. Such a wait holds up no drain.
+func (n nodeBackend) Watch(ctx context.Context, r *runapi.Request, _ <-chan struct{}) (_ runapi.Answer, ok bool) {
+	if n.own == nil || n.engine.IsClosed() {
+		return runapi.Answer{}, false
+	}
+	return runapi.Watch(ctx, *n.own, r, n.engine.Closing.Done())
+}
+
 // tryClosed refuses r, unless it queues a run while Close still waits for handlers. A drain cancels the last handlers by
 // closing the node, and they may have cleanup to queue. They get one try, which leaves them time to end.
 func (n nodeBackend) tryClosed(ctx context.Context, r runapi.Request) runapi.Answer {

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -40,30 +39,26 @@ func (g *Gateway) getRun(ctx context.Context, in *getRunInput) (_ *output[RunSta
 	return &output[RunState]{state.Linked(ctx)}, nil
 }
 
-// Await does for r what the route does first for a request with the parameter wait. The state is empty if the dispatcher
-// has not told the end. The error is a problem, or the cause of ctx.
-func (l *Local) Await(ctx context.Context, r api.Wait) (none RunState, _ error) {
-	// The gateway gets no other value of the caller, which may be an endpoint or another server's handler.
-	request, stop := context.WithCancel(api.WithSender(onlyTrace(ctx), r.Sender))
-	defer stop()
-	defer context.AfterFunc(ctx, stop)()
-	request, refused := l.guard.Admit(request, r.User)
-	if refused != nil {
-		return none, refused
-	}
-	g := l.gateway()
-	n := g.node.Load()
-	record, err := g.awaitAtDispatcher(request, n, r.Run.String(), r.For)
-	if err != nil {
-		return none, cmp.Or[error](context.Cause(ctx), api.Explain(err))
-	}
-	if record == nil {
+// Await does for r what the route does first for a request with the parameter wait, but takes no more than the dispatcher's
+// client needs for that. It has no limit but ctx and quit. The state is empty if the dispatcher has not told the end. The
+// error is a problem, or the cause of ctx.
+func (l *Local) Await(ctx context.Context, r api.Wait, quit <-chan struct{}) (none RunState, _ error) {
+	if r.Owner == "" { // The guard refuses that.
 		return none, nil
+	}
+	n := l.gateway().node.Load()
+	record := runs.Client{Node: n, Me: r.Owner}.AwaitEnd(ctx, r.Run, quit)
+	if record == nil {
+		return none, context.Cause(ctx)
+	}
+	if _, refused := l.admit(ctx, r.Sender); refused != nil {
+		return none, refused
 	}
 	end := runs.EndOf(record)
 	state := api.StateOf(end.Run)
 	state.AddContent(end, record) // A program may find only its own runs.
-	if state, err = convertResult(ctx, nil, n, state); err != nil {
+	state, err := convertResult(ctx, nil, n, state)
+	if err != nil {
 		return none, api.Explain(err)
 	}
 	return state, nil

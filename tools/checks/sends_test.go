@@ -17,6 +17,7 @@ var bounded = map[string]string{
 	"internal/actor/lease/roll.go":               "it has one id",
 	"internal/actor/lease/server.go":             "holder.fit bounds an answer",
 	"internal/actor/lease/sharedlist.go":         "it has one name",
+	"internal/registrar/dispatch/watch.go":       "makeRoom bounds the news",
 	"internal/actor/staying/node.go":             "it has one duration",
 	"internal/actor/staying/server.go":           "it is empty",
 	"internal/enroll/membership/uplink.go":       "MaxDescription bounds it",

@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/actorname"
 	"github.com/tandem-actors/tandem/internal/base/duration"
+	"github.com/tandem-actors/tandem/internal/base/idtext"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/failures"
 	"github.com/tandem-actors/tandem/internal/job/grant"
@@ -233,7 +234,10 @@ func Poll(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (j
 // AwaitEnd is [runs.Client.AwaitEnd] for the client of ctx. It returns nil unless [Find] would return the run.
 func AwaitEnd(ctx context.Context, n *cluster.Node, id string, others keys.Scope) (record *journal.RunRecord) {
 	_, err := find(ctx, func(ctx context.Context, id string) (journal.Run, error) {
-		if record = ClientFor(ctx, n).AwaitEnd(ctx, id); record == nil {
+		if run := new(identity.UUID); run.UnmarshalText([]byte(idtext.Digits(id))) == nil {
+			record = ClientFor(ctx, n).AwaitEnd(ctx, *run, nil)
+		}
+		if record == nil {
 			return journal.Run{}, cluster.ErrNotFound
 		}
 		return record.Run, nil

@@ -1,8 +1,6 @@
 package api
 
 import (
-	"time"
-
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/runproto/runapi"
 )
@@ -11,5 +9,4 @@ import (
 type Wait struct {
 	runapi.Sender
 	Run identity.UUID
-	For time.Duration // How long it waits at most.
 }

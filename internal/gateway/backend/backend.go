@@ -41,7 +41,7 @@ type Backend struct {
 
 // A Local is a gateway in this process, which queues and awaits runs without HTTP.
 type Local interface {
-	Await(ctx context.Context, r api.Wait) (api.RunState, error)
+	Await(ctx context.Context, r api.Wait, quit <-chan struct{}) (api.RunState, error)
 	Queue(ctx context.Context, r api.NewRun) (journal.Run, error)
 	QueueAll(ctx context.Context, all []api.NewRun) (runs.Queued, error)
 }
@@ -73,6 +73,18 @@ func (b Backend) Try(ctx context.Context, r runapi.Request) runapi.Answer {
 		a.Failure = t.failureOf(err)
 	}
 	return a
+}
+
+// Watch implements [runapi.Watcher]. A wait for a program reads its output, which takes a try.
+func (b Backend) Watch(ctx context.Context, r *runapi.Request, quit <-chan struct{}) (a runapi.Answer, ok bool) {
+	if b.Local == nil || r.IsProgram {
+		return a, false
+	}
+	state, err := b.Local.Await(ctx, api.Wait{Sender: r.Sender, Run: r.Run}, quit)
+	if err != nil || state.ID != r.Run {
+		return a, false
+	}
+	return answerFor(r.Run, &state), true
 }
 
 // needsHTTP reports whether the request may use the gateway's client. A wait for a program reads its output.

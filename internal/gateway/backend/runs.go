@@ -81,7 +81,9 @@ func (t *try) awaitState(ctx context.Context) (api.RunState, error) {
 		return t.gw.Await(ctx, t.Run, t.Poll, false)
 	}
 	begun := time.Now()
-	state, err := t.local.Await(ctx, api.Wait{Sender: t.Sender, Run: t.Run, For: t.Poll})
+	polling, stop := context.WithTimeout(context.Background(), t.Poll)
+	defer stop()
+	state, err := t.local.Await(ctx, api.Wait{Sender: t.Sender, Run: t.Run}, polling.Done())
 	if err != nil || state.ID == t.Run {
 		return state, err
 	}
@@ -98,15 +100,20 @@ func (t *try) wait(ctx context.Context) (a runapi.Answer, err error) {
 	if t.IsProgram && !state.Begun.IsZero() && state.State != journal.RunLost {
 		return t.outputOf(ctx, &state)
 	}
+	return answerFor(t.Run, &state), nil
+}
+
+// answerFor returns the answer to a wait for the run that has ended with state, apart from the output of a program.
+func answerFor(run identity.UUID, state *api.RunState) runapi.Answer {
 	if state.State == journal.RunOK && state.NoPlain != "" {
-		a = runapi.Fail(runapi.Misuse, "%s", state.NoPlain)
+		a := runapi.Fail(runapi.Misuse, "%s", state.NoPlain)
 		a.Failure.Type = runapi.TypeNoPlain
-		return a, nil
+		return a
 	}
 	if state.State == journal.RunOK && state.ResultGone {
-		return runapi.Fail(runapi.NotFound, "the run %v has succeeded, but its result is no longer kept: store large results elsewhere, and return their address", t.Run), nil
+		return runapi.Fail(runapi.NotFound, "the run %v has succeeded, but its result is no longer kept: store large results elsewhere, and return their address", run)
 	}
-	return runapi.Answer{Result: state.Result, Failure: failureOfRun(&state)}, nil
+	return runapi.Answer{Result: state.Result, Failure: failureOfRun(state)}
 }
 
 // waitTree waits for the end of the tree. If the root has succeeded, the failure is that of the newest run that has not.

@@ -12,11 +12,6 @@ type Await struct {
 	Gateway  string        `cbor:"3,keyasint,omitempty"` // The name of the node that serves the reader, unless that is a node itself.
 	Left     Leaving       `cbor:"4,keyasint,omitempty"` // If not zero, the gateway reports that the reader has left.
 
-	// ForEnd asks for the end of the run instead. The answer has End, or More if the sender should ask again. With neither,
-	// the sender must turn to the history and the run's node.
-	ForEnd bool `cbor:"5,keyasint,omitempty"`
-	// Owner, unless it is empty, limits ForEnd to a run of this owner.
-	Owner string `cbor:"6,keyasint,omitempty"`
 }
 
 // A Leaving says how a client has left its gateway.
@@ -31,7 +26,7 @@ const (
 // maxEnd is the size of the largest record in an answer. Clients reserve memory before they fetch more.
 const maxEnd = 64 << 10
 
-// WholeEnd returns what the answer to an [Await] has of a node's report of an end, or nil if the node knows more. That is
+// WholeEnd returns what [News] have of a node's report of an end, or nil if the node knows more. That is
 // so for a private run and a large result. It is also so for long output, for whose reader a stopping node waits.
 func WholeEnd(r *journal.RunRecord) *journal.RunRecord {
 	lacksValues := r.Partial || r.NoArgs || r.NoResult

@@ -148,6 +148,7 @@ type Client struct {
 
 	answered atomic.Pointer[time.Time] // When the last answer came. Nil after a request without one.
 	sharing  sharing
+	watcher  watcher
 	passed   passedNames
 }
 

@@ -37,13 +37,13 @@ const (
 	ReturnVersionStep = 3 // The node has returned it.
 )
 
-// An Answer answers a [Request]. Keys 13, 15 and 16 are retired.
+// An Answer answers a [Request]. Keys 13, 15, 16 and 32 are retired.
 type Answer struct {
 	Refusal Refusal `cbor:"1,keyasint,omitempty"`
 	Why     string  `cbor:"2,keyasint,omitempty"` // The text of the refusal.
 
 	Run        *journal.Run    `cbor:"3,keyasint,omitempty"`  // After Add, Await, and the Cancel of one run.
-	Count      int             `cbor:"4,keyasint,omitempty"`  // How many runs a Cancel or a Release has changed.
+	Count      int             `cbor:"4,keyasint,omitempty"`  // How many runs a Cancel or a Release has changed, or how many News a Watch has caused.
 	More       bool            `cbor:"5,keyasint,omitempty"`  // That is still under way, and the request must be repeated.
 	Ended      []identity.UUID `cbor:"11,keyasint,omitempty"` // Some of the runs that Count counts.
 	OnTheirWay int             `cbor:"12,keyasint,omitempty"` // How many runs that a Cancel selects may be on their way to nodes.
@@ -53,8 +53,6 @@ type Answer struct {
 	Added []Added `cbor:"90,keyasint,omitempty"` // After Adds.
 
 	IsGatewayAway bool `cbor:"30,keyasint,omitempty"` // After an Await of no run: no live node has the name of its Gateway.
-
-	End *journal.RunRecord `cbor:"32,keyasint,omitempty"` // After an Await with ForEnd; see [WholeEnd].
 
 	Assigned []Assignment `cbor:"7,keyasint,omitempty"`
 	Left     []int        `cbor:"8,keyasint,omitempty"`  // For each Want, roughly how many more runs could begin now.

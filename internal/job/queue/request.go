@@ -7,7 +7,7 @@ import (
 
 // A Request asks the dispatcher for one thing. Its type is its kind:
 //
-//	starting runs    [*Add], [*Adds], [*Part], [*Share], [*Size], [*Await]
+//	starting runs    [*Add], [*Adds], [*Part], [*Share], [*Size], [*Await], [*Watch]
 //	doing runs       [Declare], [DeclareActors], [*Exchange], [Fetch], [*Gone], [*Loss]
 //	large contents   [*Piece], [FetchPiece]
 //	managing runs    [CancelRuns], [*Tree], [Release], [*BatchChange], [*ScheduleRequest]
@@ -64,8 +64,8 @@ func IsSample(r Request) bool {
 		return r.isEmpty()
 	case StatusQuery:
 		return r.IsSample
-	case *Await: // A stored end is final, and the other answers promise nothing.
-		return r.ForEnd
+	case *Watch: // A stored end is final, and the other news promise nothing.
+		return true
 	}
 	return false
 }

@@ -25,6 +25,7 @@ type wireRequest struct {
 	Status   bool             `cbor:"11,keyasint,omitempty"`
 	IsSample bool             `cbor:"13,keyasint,omitempty"`
 	Adds     *Adds            `cbor:"16,keyasint,omitempty"`
+	Watch    *Watch           `cbor:"17,keyasint,omitempty"`
 	Size     *Size            `cbor:"20,keyasint,omitempty"`
 	Gone     *Gone            `cbor:"21,keyasint,omitempty"`
 	Forecast []identity.UUID  `cbor:"22,keyasint,omitempty"`
@@ -50,6 +51,7 @@ func (r *Part) putInto(w *wireRequest)            { w.Upload = r }
 func (r Fetch) putInto(w *wireRequest)            { w.Fetch = r.Part }
 func (r *Exchange) putInto(w *wireRequest)        { w.Exchange = r }
 func (r CancelRuns) putInto(w *wireRequest)       { w.Cancel = r.Cancel }
+func (r *Watch) putInto(w *wireRequest)           { w.Watch = r }
 func (r *Await) putInto(w *wireRequest)           { w.Await = r }
 func (r Declare) putInto(w *wireRequest)          { w.Declare, w.Declared = r.Pools, r.Schedules }
 func (r DeclareActors) putInto(w *wireRequest)    { w.Actors = r.Declaration }
@@ -90,6 +92,9 @@ func (w *wireRequest) appendRequests(all []Request) []Request {
 	}
 	if w.Await != nil {
 		all = append(all, w.Await)
+	}
+	if w.Watch != nil {
+		all = append(all, w.Watch)
 	}
 	// One request carries a node's pools (Declare) and their schedules (Declared). Either may be missing.
 	if len(w.Declare) > 0 || w.Declared != nil {

@@ -90,7 +90,6 @@ func (s *queueState) finish(a *assignment, end *journal.RunRecord) {
 		s.uniques.noteGone(r.ID, s.round.now)
 	}
 	s.unindexEndedRun(&a.run)
-	s.readers.noteEnd(r.ID)
 	if a.run.Stored && r.State == journal.RunLost && a.run.Group != "" {
 		if a.freeGroupAt.IsZero() {
 			a.freeGroupAt = s.round.now.Add(lostPause)

@@ -237,6 +237,8 @@ func namesTooManyRuns(r queue.Request) bool {
 		return len(r) > journal.MaxPage
 	case *queue.Exchange:
 		return len(r.Renew) > queue.MaxRenewed
+	case *queue.Watch:
+		return len(r.Add) > queue.MaxWatched
 	}
 	return false
 }

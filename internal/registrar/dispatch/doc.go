@@ -26,7 +26,7 @@
 //	take, assign                     choose the next run of the subqueue, and assign it to that node
 //	consumer.startAssigned           notes the run on disk, gives its pool the deadlines, and does the job
 //	consumer.addEnd, applyFacts      commit the end in the node's next exchange, which can bring the next run
-//	readerTable.wake                 gives a waiting client the end; Manager.stateForClient does that on the node
+//	watchTable.serve                 tells the nodes that wait for the end; queue.Client.AwaitEnd gets it there
 //
 // Only its node or that node's successor returns an assigned run, and only if the work has not begun. So no attempt
 // begins twice. After a restore, some failovers of a database or the loss of most files, a waiting run may have run
@@ -128,8 +128,8 @@
 //	    its run on another node or in a later attempt. The large request of a run that has not
 //	    succeeded becomes the pieces of its arguments, without variables and input, unless
 //	    the run is private.
-//	Q38 The commit of a final end answers the clients that wait for it. They get the end
-//	    only if it is the whole report of the run's node. Others are sent to that node.
+//	Q38  The commit of a final end tells the nodes that wait for it. They get the end only
+//	     if it is the whole report of the run's node. Others are sent to that node.
 //	Q39 A joined machine queues a run or cancels a tree as a login only with the proof of an
 //	    open job of that login, and declares none of its schedules. Without a proof, another
 //	    cancel names the login as unverified. That also holds if a server passes it on.
@@ -184,7 +184,8 @@
 //	codeTable        deploy_codes.go  which code the actors run, and have lately run
 //	prefetchTable    node_prefetch.go  the runs that wait at nodes for workers
 //	batchTable       batches.go     pauses, limits and sizes of batches
-//	readerTable      await.go       clients that wait for a run to begin or end; unattended.go notices when they leave
+//	readerTable      await.go       clients that wait for a run to begin; unattended.go notices when they leave
+//	watchTable       watch.go       nodes that wait for runs to end
 //	alarmTable       alarms.go      delays and expiries
 //	waitTable        waits*.go      runs that wait for a run, a batch or a tree, and cycles among them
 //	treeTable        tree.go        the ancestors of new runs; link.go stores which runs trees and batches share

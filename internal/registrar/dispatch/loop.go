@@ -17,7 +17,6 @@ var errTermOver = errors.New("its term is over: it has lost the other registrars
 // expiry of a run is due (its alarm), or an earlier round left work. A round for leftover work also takes the waiting
 // requests.
 func (s *queueState) run(ctx context.Context, in *inbox) error {
-	defer s.readers.dismiss()
 	maintenanceTimer := time.NewTimer(0)
 	defer maintenanceTimer.Stop()
 	alarm := time.NewTimer(maintainEvery)
@@ -219,6 +218,8 @@ func (s *queueState) appendIDs(ids []identity.UUID, request queue.Request) []ide
 		return append(ids, r.Run)
 	case *queue.Await:
 		return append(ids, r.Run)
+	case *queue.Watch:
+		return s.round.appendWatched(ids, r)
 	case *queue.Tree:
 		return append(ids, r.Root)
 	case *queue.Share:
@@ -290,6 +291,7 @@ func (s *queueState) handle(c *call) {
 // for nodes. When maintenance is due, it also answers the polls that timed out, and offers ready runs to all actors
 // instead of a few.
 func (s *queueState) sendResults(calls []*call, isMaintenanceDue bool) {
+	s.watches.serve(calls)
 	for _, c := range calls {
 		c.send(s.cfg)
 	}

@@ -44,6 +44,7 @@ func (s *queueState) maintain(ctx context.Context) error {
 	s.resumeGroups()
 	s.checkAssigned()
 	s.checkNodes()
+	s.watches.expire()
 	// Declare runs lost whose nodes have been silent for too long.
 	if err := s.loseOverdue(ctx); err != nil {
 		return err

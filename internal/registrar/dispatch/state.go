@@ -46,7 +46,8 @@ type queueState struct {
 	parts       *partTable       // Pieces of large requests.
 	conversions *conversionTable // Requests that become arguments.
 	schedules   *scheduleTable   // Runs that are queued at regular times.
-	readers     *readerTable     // Clients that wait for runs to begin or end.
+	readers     *readerTable     // Clients that wait for runs to begin.
+	watches     *watchTable      // Nodes that wait for runs to end.
 	alarms      *alarmTable      // Delays and expiries.
 	assigned    *assignmentTable // The runs that nodes have.
 	contacts    contactTable     // When these nodes were last heard.
@@ -85,7 +86,8 @@ func newQueueState(cfg *Config, term LeaderTerm) *queueState {
 	s.schedules = newScheduleTable(cfg, s.round, s.pools, s.timeline, s)
 	s.alarms = newAlarmTable(s.round)
 	s.assigned = newAssignmentTable(s.round)
-	s.readers = newReaderTable(cfg, s.round, s.assigned)
+	s.readers = newReaderTable(cfg, s.round)
+	s.watches = newWatchTable(cfg, s.round)
 	s.losses = newLossMonitor(cfg, s.round, s.order, s.detector, s.assigned, s.timeline)
 	s.retries = newRetryTable(s.round, s.assigned)
 	s.markers = newMarkerTable(s.round, s.ancestry, s.assigned)

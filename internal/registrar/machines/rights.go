@@ -169,7 +169,7 @@ func allowsRequest(r queue.Request) bool {
 			add := new(queue.Add)
 			return queue.Unmarshal(data, add) == nil && !allowsRequest(add) // The dispatcher refuses one that it cannot read.
 		})
-	case *queue.Await, *queue.Tree, queue.Forecast, queue.FetchPiece, *queue.NameQuestion: // Work that is named by its whole id.
+	case *queue.Await, *queue.Watch, *queue.Tree, queue.Forecast, queue.FetchPiece, *queue.NameQuestion: // Work that is named by its whole id.
 		return true
 	// The cancel must name a run or a batch. Otherwise it would select all work of an owner.
 	case queue.CancelRuns:

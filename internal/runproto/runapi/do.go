@@ -86,13 +86,16 @@ func IsCutShort(ctx context.Context, tried time.Time) bool {
 	return errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && time.Since(tried) < lateAfter
 }
 
-// await polls until what r waits for has ended, however long an outage lasts.
+// await waits until what r waits for has ended, however long an outage lasts.
 func await(ctx context.Context, b Backend, r Request) (Answer, error) {
 	r.Poll = pollTime
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		begun := time.Now()
-		a := b.Try(ctx, r)
-		if a.Failure == nil && !a.IsOpen {
+		a, ok := Watch(ctx, b, &r, nil)
+		if !ok && ctx.Err() == nil {
+			a, ok = b.Try(ctx, r), true
+		}
+		if ok && a.Failure == nil && !a.IsOpen {
 			return a, nil
 		}
 		if ctx.Err() != nil {
@@ -105,6 +108,14 @@ func await(ctx context.Context, b Backend, r Request) (Answer, error) {
 			return Answer{}, context.Cause(ctx)
 		}
 	}
+}
+
+// Watch calls that method of b, if b is a [Watcher] and r a [Wait].
+func Watch(ctx context.Context, b Backend, r *Request, quit <-chan struct{}) (_ Answer, ok bool) {
+	if w, isWatcher := b.(Watcher); isWatcher && r.Op == Wait {
+		return w.Watch(ctx, r, quit)
+	}
+	return Answer{}, false
 }
 
 // finalError returns the error for a failure that is not temporary. mayHaveActed is about the earlier tries.

@@ -27,6 +27,13 @@ type Backend interface {
 	Try(ctx context.Context, r Request) Answer
 }
 
+// A Watcher is a [Backend] that can wait for a run at almost no cost, however long that takes.
+type Watcher interface {
+	// Watch answers the [Wait] r when its run has ended. It reports false if ctx is done or quit is closed first, or if r needs
+	// a try.
+	Watch(ctx context.Context, r *Request, quit <-chan struct{}) (_ Answer, ok bool)
+}
+
 // An Op is what a request does.
 type Op string
 
