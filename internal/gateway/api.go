@@ -89,24 +89,9 @@ type output[T any] struct{ Body T }
 
 // register declares every operation.
 func (g *Gateway) register(routes huma.API) {
-	run := startOperation(routes, "run", "/v1/actors/{name}/{endpoint}", "Run an endpoint", web.JSON, web.Bytes, web.CBOR)
-	run.Description = "The body is the argument of the endpoint, as JSON; no body means null. A function answers with its result. " +
-		"An endpoint that streams answers with frames: server-sent events if Accept has text/event-stream, else one line of JSON for each. With Accept: application/octet-stream, it answers with the bytes that it sends. " +
-		"When the client disconnects, the work is canceled, unless it is a run. " +
-		"Functions can also be sent bytes or CBOR, and answer in the same type. Accept chooses between bytes and JSON for the result. " +
-		"An endpoint that streams takes bytes if Accept names a type of stream. " +
-		"Status 429 means that too many requests run, or that their bodies take too much memory: try again after Retry-After seconds."
-	run.RequestBody = &huma.RequestBody{Description: "The argument.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}, web.Lines: {}}}
-	huma.Register(routes, run, func(_ context.Context, in *runInput) (*huma.StreamResponse, error) {
-		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.serveJob(w, r, in) })
-	})
+	g.registerActors(routes)
 	g.registerContexts(routes)
-	send := sendOperation(routes, "send", "/v1/contexts/{id}/messages", "Send values to a stream")
-	huma.Register(routes, send, func(_ context.Context, in *sendInput) (*huma.StreamResponse, error) {
-		return g.sendResponse(in.Messages, func(ctx context.Context) (upload.Work, error) { return g.findWork(ctx, in.ID) })
-	})
 	g.registerExec(routes)
-	g.registerHold(routes)
 	g.registerRuns(routes)
 	g.registerRetry(routes)
 	g.registerBatches(routes)
@@ -123,9 +108,24 @@ func (g *Gateway) register(routes huma.API) {
 	huma.Register(routes, operation("readyz", http.MethodGet, "/readyz", "Whether the node is in its cluster", 503), g.readyz)
 }
 
-// registerContexts declares the operations that list contexts, and cancel them by their actor, owner or id.
-func (g *Gateway) registerContexts(routes huma.API) {
+// registerActors declares the operations that run an endpoint, and cancel an actor.
+func (g *Gateway) registerActors(routes huma.API) {
+	run := startOperation(routes, "run", "/v1/actors/{name}/{endpoint}", "Run an endpoint", web.JSON, web.Bytes, web.CBOR)
+	run.Description = "The body is the argument of the endpoint, as JSON; no body means null. A function answers with its result. " +
+		"An endpoint that streams answers with frames: server-sent events if Accept has text/event-stream, else one line of JSON for each. With Accept: application/octet-stream, it answers with the bytes that it sends. " +
+		"When the client disconnects, the work is canceled, unless it is a run. " +
+		"Functions can also be sent bytes or CBOR, and answer in the same type. Accept chooses between bytes and JSON for the result. " +
+		"An endpoint that streams takes bytes if Accept names a type of stream. " +
+		"Status 429 means that too many requests run, or that their bodies take too much memory: try again after Retry-After seconds."
+	run.RequestBody = &huma.RequestBody{Description: "The argument.", Content: map[string]*huma.MediaType{web.JSON: {}, web.Bytes: {}, web.CBOR: {}, web.Lines: {}}}
+	huma.Register(routes, run, func(_ context.Context, in *runInput) (*huma.StreamResponse, error) {
+		return rawResponse(func(w http.ResponseWriter, r *http.Request) error { return g.serveJob(w, r, in) })
+	})
 	huma.Register(routes, operation("cancel-actor", http.MethodDelete, "/v1/actors/{name}", "Cancel an actor with all its tasks", 403, 404, 502, 503), g.cancelActor)
+}
+
+// registerContexts declares the operations that list, feed and hold contexts, and cancel them by their owner or id.
+func (g *Gateway) registerContexts(routes huma.API) {
 	list := operation("list-contexts", http.MethodGet, pathContexts, "List what runs through this gateway, or all work of one owner", 403)
 	list.Description = "A token with the scope observe lists everyone's work. One with the scope call lists that of its owner."
 	huma.Register(routes, list, g.listContexts)
@@ -145,6 +145,11 @@ func (g *Gateway) registerContexts(routes huma.API) {
 		Content:     map[string]*huma.MediaType{web.JSON: schemaOf(routes, reflect.TypeFor[api.Canceled]())},
 	}}
 	huma.Register(routes, cancel, g.cancelContext)
+	send := sendOperation(routes, "send", "/v1/contexts/{id}/messages", "Send values to a stream")
+	huma.Register(routes, send, func(_ context.Context, in *sendInput) (*huma.StreamResponse, error) {
+		return g.sendResponse(in.Messages, func(ctx context.Context) (upload.Work, error) { return g.findWork(ctx, in.ID) })
+	})
+	g.registerHold(routes)
 }
 
 // operation describes a route. errors are the statuses of the problems that the API's description lists for it.

@@ -87,9 +87,9 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 		defer output.Close() // Watch must end before the handler does.
 		// A client that pauses must not keep others waiting. It can attach again.
 		output.Watch(func(isWanted bool) { web.LimitWriteTimeout(r, isWanted) })
-		client := runs.Attacher{Node: n, Room: streamRoom{output, to}, Gateway: n.ID().Node.Name}
+		client := runs.Attacher{Node: n, Room: streamRoom{output, to}, Gateway: gatewayName(r.Context(), n)}
 		client.HasVanished = func() bool { return web.HasVanished(r) }
-		end, err = client.Attach(j.Context(), run, view, to.runReader(answers))
+		end, err = client.Attach(asReader(j.Context(), n), run, view, to.runReader(answers))
 		err = orCycle(j, &end, err)
 	}
 	f, id := Frame{Type: frameEnd, Context: run.ID.String()}, ""
@@ -120,6 +120,15 @@ func (g *Gateway) follow(to *reply, r *http.Request, n *cluster.Node, run journa
 	out := to.open()
 	_ = errors.Join(f.Send(out, id), out.Flush()) // The client is gone if it fails.
 	return err
+}
+
+// asReader returns the ctx in which n reads a run for the client of ctx. The node of the run takes any reader but a node
+// for the client of a gateway, and would keep the run while a command that has left is away.
+func asReader(ctx context.Context, n *cluster.Node) context.Context {
+	if isOwnNode(ctx) {
+		return asClient(ctx, n)
+	}
+	return ctx
 }
 
 // readerGrace is how long a gateway that drains still serves readers of runs on other nodes.

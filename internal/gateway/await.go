@@ -22,6 +22,8 @@ type getRunInput struct {
 	Wait  string `query:"wait" doc:"Answer when the run is over, or after this time, like 30s. Waiting does not count as being attached."`
 	Tree  bool   `query:"tree" doc:"Add the member tree. With wait, answer when the run and all of its descendants are over."`
 	Calls bool   `query:"calls" doc:"The id may also be that of a failed call. The answer then has the member call."`
+	// NoResult is a header, because a gateway that does not know it may ignore it.
+	NoResult bool `header:"X-Tandem-No-Result" hidden:"true"`
 }
 
 // getRun returns the state of a run, after waiting for its end if the client asks for that.
@@ -134,7 +136,7 @@ func (g *Gateway) awaitAnywhere(ctx context.Context, n *cluster.Node, in *getRun
 	}
 	end, room := runs.End{Run: run}, answerRoom{g.newOutput(ctx), costJSON}
 	mayRead := viewer.Of(ctx).Reads(run.By)
-	needsResult := run.State == journal.RunOK && mayRead
+	needsResult := run.State == journal.RunOK && mayRead && !in.NoResult
 	needsWait := !run.IsOver() && wait > 0
 	// The list has only the state. For the result, and to wait, ask the node of the run or the history.
 	if needsResult || needsWait {

@@ -71,7 +71,8 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 	if notArrived != nil { // No function has got the argument.
 		return refusal(notArrived), false
 	}
-	runs.Client{Node: c.node}.KeepIfFailed(runs.Call{ID: j.ID, Job: j, Work: &c.work, Ancestors: c.lineage}, &end)
+	to.endID = j.IDAfter(&end)
+	runs.Client{Node: c.node}.KeepIfFailed(runs.Call{ID: to.endID, Job: j, Work: &c.work, Ancestors: c.lineage}, &end)
 	if end.Err != nil {
 		to.stopHeartbeats()
 		return &answer{problem: c.problemOf(&end)}, end.MayHaveBegun
@@ -90,9 +91,7 @@ func (c *call) runJob() (a *answer, mayHaveRun bool) {
 // see answerStart.
 func (c *call) startRun(ctx context.Context) (a *answer, isFinal bool) {
 	id := cmp.Or(c.in.mode.Run, c.j.ID)
-	if id != c.j.ID {
-		ctx = c.node.Internal(door.Key{}).As(ctx, c.j.By, id)
-	}
+	ctx = c.node.Internal(door.Key{}).As(ctx, c.j.By, id)
 	run, end := runs.Starter{Node: c.node}.StartJob(ctx, c.j, c.work)
 	if end.Err != nil {
 		c.to.stopHeartbeats()

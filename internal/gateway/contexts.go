@@ -15,6 +15,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/lookup"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/telemetry"
@@ -61,7 +62,7 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 		}
 		return &output[api.Canceled]{api.Canceled{API: apiVersion, Canceled: all[0], Canceller: by.String(), All: all}}, nil
 	}
-	p, err := n.Internal(door.Key{}).FindHolder(ctx, in.Name)
+	p, err := findToCancel(ctx, n, in.Name)
 	if err == nil {
 		err = p.Cancel(ctx, in.Cause())
 	}
@@ -72,6 +73,15 @@ func (g *Gateway) cancelActor(ctx context.Context, in *cancelActorInput) (*outpu
 	defer stop()
 	others, _ := n.FindAll(ctx, in.Name) // The cancel has succeeded, so an error only leaves the count at zero.
 	return &output[api.Canceled]{api.Canceled{API: apiVersion, Canceled: p.String(), Canceller: by.String(), Others: len(others)}}, nil
+}
+
+// findToCancel returns the newest actor of that name, or what holds the name. Commands try each id as a name first, and
+// its cancel must not wait for a search among the holders.
+func findToCancel(ctx context.Context, n *cluster.Node, name string) (*cluster.Portal, error) {
+	if journal.IsID(name) {
+		return n.Find(ctx, name)
+	}
+	return n.Internal(door.Key{}).FindHolder(ctx, name)
 }
 
 func describeAll[T fmt.Stringer](canceled []T) (texts []string) {

@@ -2,11 +2,14 @@ package gateway
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -58,11 +61,17 @@ func admitSender(ctx context.Context, _ string) (_ context.Context, caller strin
 	return queue.WithProof(work.WithOrigin(ctx, s.Origin), queue.ProofFor(s)), s.Owner, nil
 }
 
+// No command reaches these limits, and sums with them do not overflow.
+const (
+	noSizeLimit = 1 << 40
+	noTimeLimit = 100 * 365 * 24 * time.Hour
+)
+
 // ForCommand returns the gateway of a command that has joined the cluster as the node n. The command holds the keys of the
 // cluster, so its requests have every right, and act as n itself. Only their own ctx limits them.
 func ForCommand(n *cluster.Node) *Local {
 	return &Local{isCommand: true, guard: &web.Guard{Where: "node", Insecure: true}, gateway: sync.OnceValue(func() *Gateway {
-		g := newGateway(Config{})
+		g := newGateway(Config{MaxContexts: math.MaxInt32, MaxKeys: math.MaxInt32, MaxBody: noSizeLimit, MaxMemory: noSizeLimit, MaxWait: noTimeLimit})
 		g.node.Store(n)
 		return g
 	})}
@@ -72,6 +81,15 @@ func ForCommand(n *cluster.Node) *Local {
 type ownNodeKey struct{}
 
 func isOwnNode(ctx context.Context) bool { return ctx.Value(ownNodeKey{}) != nil }
+
+// gatewayName returns the name by which the dispatcher knows that the client of ctx cannot read a run while n is away. A
+// command has none, because it is gone with its node.
+func gatewayName(ctx context.Context, n *cluster.Node) string {
+	if isOwnNode(ctx) {
+		return ""
+	}
+	return n.ID().Node.Name
+}
 
 // RoundTrip implements [http.RoundTripper].
 func (l *Local) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -112,17 +130,35 @@ func (l *Local) newHandler(resource string) http.Handler {
 	doc.OnAddOperation = append(doc.OnAddOperation, func(_ *huma.OpenAPI, op *huma.Operation) {
 		op.SkipValidateParams, op.SkipValidateBody = true, true
 	})
+	doc.Components.Schemas = noSchemas{doc.Components.Schemas}
 	g.registerResource(routes, resource)
-	return l.guard.Protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	asNode := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		serveAnyName(mux, w, r.WithContext(web.For(r.Context(), g.node.Load().ID().Name)))
-	}), g.cfg.Logger)
+	})
+	return l.guard.Protect(web.Traced(withParent(asNode)), g.cfg.Logger)
+}
+
+// noSchemas describes no struct. Nothing reads or checks the schemas of a command's gateway, and building them would slow
+// down each short command.
+type noSchemas struct{ huma.Registry }
+
+// Schema implements [huma.Registry].
+func (r noSchemas) Schema(t reflect.Type, allowRef bool, hint string) *huma.Schema {
+	if t.Kind() == reflect.Struct || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
+		return &huma.Schema{Type: huma.TypeObject}
+	}
+	return r.Registry.Schema(t, allowRef, hint)
 }
 
 // registerResource declares the operations that commands use below /v1/resource. For an unlisted one, it declares all.
 func (g *Gateway) registerResource(routes huma.API, resource string) {
 	switch resource {
-	case "actors", "contexts":
+	case "actors":
+		g.registerActors(routes)
+	case "contexts":
 		g.registerContexts(routes)
+	case "exec":
+		g.registerExec(routes)
 	case "batches":
 		g.registerBatches(routes)
 	case "explain":

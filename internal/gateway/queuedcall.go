@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -98,6 +99,25 @@ func (g *Gateway) watchCaller(ctx context.Context, n *cluster.Node, c Caller, ru
 		return func() {}
 	}
 	followed := tied.Call{Run: run, Job: sender, Kill: kill}
+	if isOwnNode(ctx) {
+		return g.watchAtJob(ctx, n, followed)
+	}
 	leave := followed.Watch(asClient(ctx, n), n, &g.parents)
 	return func() { leave(ctx.Err() != nil) }
 }
+
+// watchAtJob leaves the watch to the node of the job, because the gateway of a command is killed with that job.
+func (g *Gateway) watchAtJob(ctx context.Context, n *cluster.Node, followed tied.Call) (end func()) {
+	// The command may be interrupted just now, and the cancel of its job must still come first.
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), locateTimeout)
+	defer stop()
+	node, err := g.parents.NodeOf(ctx, n, followed.Job)
+	if err != nil { // The run then ends as that of a command outside of a job.
+		return func() {}
+	}
+	followed.IsTrusted = true // The command has the keys of the cluster.
+	return followed.WatchAt(n, node)
+}
+
+// locateTimeout limits the search for the node of a job.
+const locateTimeout = 5 * time.Second

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
@@ -27,6 +28,8 @@ type reply struct {
 	idDelay  time.Duration // replaces firstHeartbeat, unless it is zero
 	input    *bodyInput    // nil unless the body of the request is the input of the work
 	upload   *arrival      // nil unless the argument is passed on while it arrives; nothing is written before its end
+
+	endID identity.UUID // the id by which the history knows the work, once that has ended; otherwise zero
 
 	// started is the first frame while it is held back; see begin. startDelay is how long that may last.
 	started    *Frame
@@ -260,6 +263,8 @@ func (r *reply) end(a *answer) {
 		r.instance.Store(a.instance)
 	}
 	instance := r.tellInstance()
+	id := cmp.Or(r.endID, r.j.ID).String()
+	r.w.Header().Set(headerContext, id) // It has no effect after the first frame.
 	if a.problem == nil || a.problem.Code != codeBadRequest {
 		_ = r.writeStarted() // The client is gone if it fails.
 	}
@@ -271,7 +276,7 @@ func (r *reply) end(a *answer) {
 		}
 	// A stream has begun, or the client has asked for one. A problem before the first frame still gets its status.
 	case r.stream != nil, isResult && r.kind != "", a.kind == web.Bytes && r.kind == web.Frames:
-		f := Frame{Type: frameEnd, Context: r.j.ID.String(), Instance: instance, Outcome: outcomeOf(a.problem), Problem: a.problem, Exit: a.exit, Link: a.link}
+		f := Frame{Type: frameEnd, Context: id, Instance: instance, Outcome: outcomeOf(a.problem), Problem: a.problem, Exit: a.exit, Link: a.link}
 		if a.kind == web.Bytes {
 			f = f.WithBytes(a.body)
 			*f.Size += a.unsent

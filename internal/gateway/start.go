@@ -39,7 +39,11 @@ func (g *Gateway) beginStart(ctx context.Context, in *runInput, client string) (
 	if err != nil {
 		return nil, err
 	}
-	j, err := g.jobs.Begin(outlasting(ctx), n, job.Request{By: web.Caller(ctx), Actor: in.Name, Endpoint: in.wanted(), Client: client})
+	request := job.Request{By: web.Caller(ctx), Actor: in.Name, Endpoint: in.wanted(), Client: client}
+	if isOwnNode(ctx) {
+		ctx, request.Role = asClient(ctx, n), job.ForNode
+	}
+	j, err := g.jobs.Begin(outlasting(ctx), n, request)
 	return &start{g: g, node: n, j: j, in: in}, err
 }
 
@@ -177,7 +181,7 @@ func (s *start) queue() (a *answer, isFinal bool) {
 }
 
 func (s *start) starter() runs.Starter {
-	return runs.Starter{Node: s.node, Gateway: s.node.ID().Node.Name}
+	return runs.Starter{Node: s.node, Gateway: gatewayName(s.j.Context(), s.node)}
 }
 
 // outlastClient returns the context in which s queues the run id. It ends only at its own deadline, or with the gateway.

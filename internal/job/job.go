@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -157,6 +158,15 @@ func (j *Job) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// IDAfter returns the id by which the history knows j after end. Work in the role [ForNode] has that of its context,
+// once it has reached an actor.
+func (j *Job) IDAfter(end *End) identity.UUID {
+	if j.Role == ForNode && end.MayHaveBegun {
+		return cmp.Or(end.Context, j.ID)
+	}
+	return j.ID
 }
 
 // IsAssigned reports whether the work was sent to an actor.

@@ -56,8 +56,8 @@ const (
 	// Reader only reads or awaits other work, so other nodes do not see it.
 	Reader
 	// ForNode is work under the identity that its ctx has already, usually that of the node. Its id cancels it at any
-	// time, but lists show the id of its context once it has a worker. A command uses this role, because nodes
-	// print any other opener as name@name.
+	// time, but lists show the id of its context once it has a worker. The gateway of a joined command uses this role,
+	// because nodes print any other opener as name@name.
 	ForNode
 )
 

@@ -24,6 +24,9 @@ const (
 	hintNames = "list actors and their endpoints with: tandem actors -o wide"
 )
 
+// HintUnreachable is the hint for a cluster that does not answer, if no more is known. Commands replace it.
+const HintUnreachable = "check that a registrar is running; or try again, if the node of the actor has just crashed"
+
 // answers says how a gateway answers each code of a job. retry is in seconds.
 var answers = map[job.Code]struct {
 	status, retry int
@@ -31,7 +34,7 @@ var answers = map[job.Code]struct {
 }{
 	job.CodeActorNotFound:    {http.StatusNotFound, 0, hintNames},
 	job.CodeEndpointNotFound: {http.StatusNotFound, 0, hintNames},
-	job.CodeUnreachable:      {http.StatusBadGateway, 1, "check that a registrar is running; or try again, if the node of the actor has just crashed"},
+	job.CodeUnreachable:      {http.StatusBadGateway, 1, HintUnreachable},
 	job.CodeNoQueue:          {http.StatusNotImplemented, 0, "start a server, or leave out lost_after or the headers that make the work a run"},
 	job.CodeNoDispatcher:     {http.StatusServiceUnavailable, 2, "nothing has changed; try again in a moment, or ask an operator to run tandem check"},
 	job.CodeBusy:             {http.StatusTooManyRequests, 1, ""},
@@ -132,6 +135,10 @@ func ProblemOfJob(ctx context.Context, end *job.End) *web.Problem {
 	}
 	if remote, ok := errors.AsType[*cluster.RemoteError](err); ok && end.Code == job.CodeFailed {
 		p.Rejected = job.IsRejection(remote, end.Actor)
+	}
+	if slow, ok := errors.AsType[*cluster.TooSlow](err); ok && end.Code == job.CodeFailed {
+		p.ErrorType, p.Grace = slow.ErrorType(), slow.Grace
+		p.Hint = slow.Error()
 	}
 	p.Interrupted = end.Code == job.CodeStopping || end.Code == job.CodeDraining || job.IsInterruption(err, end.Actor)
 	if end.MayHaveBegun && end.Code == job.CodeStopping {

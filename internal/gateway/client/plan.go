@@ -84,7 +84,9 @@ func (r *request) addAfter(spec *job.Spec) {
 // Tree returns the state of a run and its descendants. It does not wait for their end.
 func (c *Client) Tree(ctx context.Context, root identity.UUID) (runs.Tree, error) {
 	var state struct{ Tree runs.Tree }
-	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs/" + root.String(), query: url.Values{"tree": {"true"}}}, &state)
+	r := stateRequest(root.String())
+	r.query = url.Values{"tree": {"true"}}
+	err := c.call(ctx, r, &state)
 	return state.Tree, err
 }
 

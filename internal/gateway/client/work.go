@@ -230,16 +230,21 @@ func (c *Client) Send(ctx context.Context, id string, isRun bool, m Messages) er
 	return c.call(ctx, r, new(api.Sent))
 }
 
+// stateRequest asks for the run whose id ends with id. The gateway need not fetch its result, which may be large.
+func stateRequest(id string) request {
+	return request{method: http.MethodGet, path: "/v1/runs/" + segment(id), header: http.Header{"X-Tandem-No-Result": {"true"}}}
+}
+
 // Run returns the run whose id ends with id.
 func (c *Client) Run(ctx context.Context, id string) (run journal.Run, err error) {
-	err = c.call(ctx, request{method: http.MethodGet, path: "/v1/runs/" + segment(id)}, &run)
+	err = c.call(ctx, stateRequest(id), &run)
 	return run, err
 }
 
 // Arguments returns those of a run, or nil if they are not kept.
 func (c *Client) Arguments(ctx context.Context, run identity.UUID) ([]byte, error) {
 	var state struct{ Arguments json.RawMessage }
-	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs/" + run.String()}, &state)
+	err := c.call(ctx, stateRequest(run.String()), &state)
 	return state.Arguments, err
 }
 

@@ -126,6 +126,22 @@ func (w *Watcher) watch(ctx context.Context, n *cluster.Node, job Job, t *Tie) {
 	t.watchAt(ctx, n, node, job.ID)
 }
 
+// NodeOf returns the node of job. It is for a process of that job, which cannot outlive the node that was found first.
+func (w *Watcher) NodeOf(ctx context.Context, n *cluster.Node, job Job) (identity.NodeID, error) {
+	w.mu.Lock()
+	node, ok := w.nodes[job.Node]
+	w.mu.Unlock()
+	if ok {
+		return node, nil
+	}
+	found, err := n.Internal(door.Key{}).Locate(ctx, job.ID.String())
+	if err != nil {
+		return node, err
+	}
+	w.remember(found[0].Actor.Node)
+	return found[0].Actor.Node, nil
+}
+
 // cachedNode returns the node that probably has that name: n itself, or the one cached by an earlier search, which may
 // have restarted since. It returns zero if there is neither.
 func (w *Watcher) cachedNode(n *cluster.Node, name string) identity.NodeID {
