@@ -76,7 +76,7 @@ func (j *Job) register(ctx context.Context) (err error) {
 	j.ctx, j.cancel = context.WithCancelCause(ctx)
 	// Such work does not run under its id, so a cancel of that id must be forwarded.
 	if j.Role == ForNode {
-		j.release = Cancelable(ctx, j.node, j.By, j.ID, j.cancel)
+		j.release = cancelable(ctx, j.node, j.By, j.ID, j.cancel)
 	}
 	return nil
 }
@@ -87,10 +87,10 @@ func (j *Job) unregister() {
 	}
 }
 
-// Cancelable lets any node cancel work by id, although that work runs under another identity. It registers a request of
+// cancelable lets any node cancel work by id, although that work runs under another identity. It registers a request of
 // the client by, and forwards a cancel of that request to cancel, until end is called. If the id is in use, it cancels
 // at once. end may be called twice.
-func Cancelable(ctx context.Context, n *cluster.Node, by string, id identity.UUID, cancel context.CancelCauseFunc) (end func()) {
+func cancelable(ctx context.Context, n *cluster.Node, by string, id identity.UUID, cancel context.CancelCauseFunc) (end func()) {
 	request, release, err := n.Internal(door.Key{}).BeginRequest(context.WithoutCancel(ctx), by, id)
 	if err != nil {
 		cancel(err)

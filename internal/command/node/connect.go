@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/remote"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/process/memlimit"
 	"github.com/tandem-actors/tandem/internal/user/usererr"
 	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
@@ -102,6 +103,8 @@ func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx 
 		return err
 	}
 	if !usesGateway {
+		// With its gateway, even the shortest command would fill the smallest heap, and take a fifth longer for a collection.
+		memlimit.AllowHeadroom()
 		return c.withNode(cmd, service, func(ctx context.Context, n *cluster.Node) error {
 			registrars := queue.ClientOf(n.Internal(door.Key{}).Journal())
 			finder := weblink.Watch(registrars.Bus, registrars.Realm)

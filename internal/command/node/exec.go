@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/command/cli"
@@ -236,8 +235,7 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 			return
 		}
 		done <- e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
-			ctx, release := to.WithParent(ctx, job.Unattended > 0)
-			defer release()
+			to.WorkForParent()
 			result, link, err = e.execLinked(ctx, to, job)
 			return err
 		})
@@ -246,9 +244,6 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 	for signaled := ctx.Done(); ; {
 		select {
 		case err := <-done:
-			if slow, ok := errors.AsType[*cluster.TooSlow](err); ok && ctx.Err() != nil {
-				stderr.write(slow.Error() + "\n")
-			}
 			if result.Stack != "" {
 				stderr.write(cli.Text(result.Stack))
 			}

@@ -105,8 +105,7 @@ func (e *execution) runEach(cmd *cobra.Command) (code cli.Code, err error) {
 		return cli.OK, e.dryRunBatch(cmd, b)
 	}
 	err = e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
-		ctx, release := to.WithParent(ctx, e.job.Detach)
-		defer release()
+		to.WorkForParent()
 		code, err = b.Run(ctx, to)
 		return err
 	})

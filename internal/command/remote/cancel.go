@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
@@ -35,6 +33,9 @@ func (c viaGateway) CancelActor(ctx context.Context, name string, all bool, why 
 	ctx, stop := withGatewayTimeout(ctx, c.gw, CancelTimeout)
 	defer stop()
 	answer, err := c.gw.CancelActor(ctx, name, all, why)
+	if hasCode(err, job.CodeActorNotFound) && !journal.IsID(name) {
+		return Canceled{}, cli.Errorf(cli.NotFound, c.hintNear(ctx, name, "tandem cancel"), "%w", classifiedError{err, ErrNoMatch})
+	}
 	// A token that may not cancel actors may still cancel its owner's work with such an id or label.
 	if code := GatewayCode(err); code == cli.NotFound || code == cli.Permission {
 		return Canceled{}, classifiedError{ExplainGateway(err), ErrNoMatch}
@@ -62,26 +63,6 @@ func failedCancel(ctx context.Context, err error) (Canceled, error) {
 		return Canceled{What: p.Stopped}, context.Cause(ctx)
 	}
 	return Canceled{What: p.Stopped}, ExplainGateway(err)
-}
-
-// CancelActor first looks for the actor, because the error of the cancel alone does not tell a misspelled name, or a
-// registrar that is away, from an actor that has just ended.
-func (c *joined) CancelActor(ctx context.Context, name string, all bool, why api.Why) (Canceled, error) {
-	if journal.IsID(name) { // The cancel of an id must not wait for a search among the holders of names.
-		if _, err := c.node.Find(ctx, name); errors.Is(err, cluster.ErrNotFound) {
-			return Canceled{}, classifiedError{err, ErrNoMatch}
-		}
-	}
-	if _, err := c.node.Internal(door.Key{}).FindHolder(ctx, name); errors.Is(err, cluster.ErrNotFound) {
-		return Canceled{}, cli.Errorf(cli.NotFound, hintNear(ctx, c.node, name, "tandem cancel"), "%w", classifiedError{err, ErrNoMatch})
-	} else if err != nil {
-		return Canceled{}, err
-	}
-	result, err := c.viaGateway.CancelActor(ctx, name, all, why)
-	if hasCode(err, job.CodeActorNotFound) || hasCode(err, job.CodeUnreachable) {
-		err = cli.Errorf(cli.NotFound, HintNames, "%w", err)
-	}
-	return result, err
 }
 
 func (c viaGateway) CancelID(ctx context.Context, id string, why api.Why) (runs.Stopped, error) {

@@ -9,16 +9,19 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/codec/value"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/grant"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
+	"github.com/tandem-actors/tandem/internal/node/runner"
 	"github.com/tandem-actors/tandem/internal/protocol/work"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
@@ -37,6 +40,11 @@ type viaGateway struct{ gw *client.Client }
 
 // Through returns the cluster behind gw. Jobs run in the name that its token proves.
 func Through(gw *client.Client) Cluster { return viaGateway{gw} }
+
+// Joined returns the cluster that n has joined, behind a gateway in this process. Jobs run in the name of n.
+func Joined(n *cluster.Node) Cluster { return Through(client.InProcess(gateway.ForCommand(n))) }
+
+func (c viaGateway) WorkForParent() { c.gw.WorkFor(client.ParentOfProcess()) }
 
 // A waveError is the cause with which all jobs of a group are canceled.
 type waveError struct {
@@ -88,6 +96,8 @@ func (c viaGateway) hold(ctx context.Context, canceled func(why error)) {
 }
 
 func (c viaGateway) execute(ctx context.Context, e *execution) error {
+	pauses := watchPauses()
+	defer pauses.stop()
 	ask := c.askAnywhere
 	if e.Queue {
 		ask = c.queue
@@ -107,6 +117,16 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	if err == nil {
 		return c.checkRun(ctx, e)
 	}
+	wasGatewaySuspended := c.gw.IsInProcess() && pauses.longest() >= runner.MinLinkTimeout
+	if wasGatewaySuspended && hasCode(err, job.CodeLinkLost) && !e.Queue {
+		return cli.Errorf(cli.Failed, "for work that should survive Ctrl-Z or a sleeping laptop, add --unattended 1h",
+			"%s: the work was canceled, because this command was suspended for %v and its node was taken for lost", e.Actor, pauses.longest().Round(time.Second))
+	}
+	return c.explainFailure(ctx, e, err)
+}
+
+// explainFailure gives err, with which the job of e has failed, an exit code and a hint.
+func (c viaGateway) explainFailure(ctx context.Context, e *execution, err error) error {
 	if unconfirmed, ok := errors.AsType[*runs.UnconfirmedError](err); ok {
 		e.ID = unconfirmed.ID
 		return cli.Errorf(cli.Unreachable, hintUnconfirmed, "%w", err)
@@ -125,19 +145,35 @@ func (c viaGateway) execute(ctx context.Context, e *execution) error {
 	if failure := e.storageError(p); failure != nil {
 		return failure
 	}
-	// The hints of a gateway are about HTTP, so the command gives its own.
-	h := hints{actor: HintNames, owner: "this command uses the name in your token", unreachable: p.Hint}
-	if c.gw.IsAt(os.Getenv(grant.EnvGateway)) { // A job cannot choose its name, and the message says what to change.
+	return e.explainProblem(p, err, c.hintsFor(ctx, e.Actor, p))
+}
+
+// hintsFor returns the hints for a job of actor that has failed with p. Those of a gateway are about HTTP.
+func (c viaGateway) hintsFor(ctx context.Context, actor string, p *web.Problem) hints {
+	h := hints{actor: hintNames, owner: "this command uses the name in your token", unreachable: hintOf(p)}
+	switch {
+	case c.gw.IsInProcess():
+		h.owner = "this command uses the name in --as"
+	case c.gw.IsAt(os.Getenv(grant.EnvGateway)): // A job cannot choose its name, and the message says what to change.
 		h.owner = p.Hint
 	}
-	return e.explainProblem(p, err, h)
+	if job.Code(p.Code) == job.CodeActorNotFound {
+		h.actor = c.hintNear(ctx, actor, "tandem exec")
+	}
+	return h
 }
+
+// typeDeadline is the label of [context.DeadlineExceeded] on other nodes.
+const typeDeadline = "deadline"
 
 // explainProblem gives err, which wraps p, an exit code and a hint.
 func (e *execution) explainProblem(p *web.Problem, err error, h hints) error {
 	code := job.Code(p.Code)
 	if failure := e.refused(code, e.hasBegun || !p.IsRefusal(), err, h); failure != nil {
 		return failure
+	}
+	if code == job.CodeFailed && p.ErrorType == typeDeadline { // The work has had a timeout of its own.
+		return cli.Errorf(cli.Timeout, "", "%w", err)
 	}
 	switch code {
 	case job.CodeDeadline:
@@ -242,10 +278,21 @@ func (c viaGateway) ask(ctx context.Context, e *execution) error {
 			_ = e.ID.UnmarshalText([]byte(p.Instance)) // As above.
 		}
 	}
-	// The gateway reports this command's own cancel like any other.
 	isAborted := err != nil && request.Err() != nil
-	isCanceled := e.printFailed || hasCode(err, job.CodeCanceled) || isAborted
-	if cause := context.Cause(working); cause != nil && isCanceled {
+	return e.orOwnCancel(err, context.Cause(working), isAborted)
+}
+
+// orOwnCancel returns cause, which may be nil, if err only says that this command has canceled the work because of it.
+// The gateway reports that cancel like any other.
+func (e *execution) orOwnCancel(err, cause error, isAborted bool) error {
+	if cause == nil {
+		return err
+	}
+	if p, ok := errors.AsType[*web.Problem](err); ok && p.Grace != "" { // The work ignores the cancel.
+		e.note(cli.Text(p.Hint))
+		return cause
+	}
+	if e.printFailed || hasCode(err, job.CodeCanceled) || isAborted {
 		return cause
 	}
 	return err
@@ -307,6 +354,7 @@ func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, st
 			timers = append(timers, e.timeProgram(stop))
 			c.feedStream(ctx, e, s.ID, stop)
 		case "end":
+			_ = e.ID.UnmarshalText([]byte(cmp.Or(f.Context, s.ID))) // The history may know the work by another id.
 			if f.Problem != nil {
 				return f.Problem
 			}

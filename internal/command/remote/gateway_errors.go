@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/internal/command/cli"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/lookup"
@@ -40,7 +41,7 @@ func ExplainGateway(err error) error {
 	if isUnknownParameter(err) {
 		return unknownRequest(err)
 	}
-	hint := p.Hint
+	hint := hintOf(p)
 	switch p.Code {
 	case "token":
 		hint = cli.HintNoToken("give --token-file or $TANDEM_TOKEN_FILE a file with your token, or set $TANDEM_TOKEN")
@@ -58,6 +59,14 @@ func ExplainGateway(err error) error {
 		hint = "give --gateway or $TANDEM_GATEWAY the URL of a gateway; if it is one, use the same release of this command"
 	}
 	return cli.Errorf(GatewayCode(err), hint, "%w", err)
+}
+
+// hintOf returns the hint of p, or the one that commands have for the same trouble.
+func hintOf(p *web.Problem) string {
+	if p.Hint == api.HintUnreachable {
+		return cli.HintUnreachable()
+	}
+	return p.Hint
 }
 
 // unknownRequest returns the error for a gateway that lacks a route or a parameter, as its answer err shows.

@@ -4,7 +4,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
-	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/link/webcore"
 )
 
@@ -19,10 +18,10 @@ const (
 	Denied                    // The user may not do this.
 )
 
-// HintNames is the hint for a name that no actor has.
-const HintNames = "list all actors with: tandem actors"
+// hintNames is the hint for a name that no actor has.
+const hintNames = "list all actors with: tandem actors"
 
-// hints has the hints that depend on how a command reaches its cluster.
+// hints has the hints that depend on the cluster, or on who the command is there.
 type hints struct {
 	actor string // For a name that no actor has.
 	owner string // For a pool that does not allow the user.
@@ -31,16 +30,10 @@ type hints struct {
 }
 
 // refused is called when the job of e has failed with err, which has that code. It sets e.Refusal, and returns err with
-// an exit code and a hint. It returns nil for a code that is no refusal. Joined commands and those behind a gateway both
-// end here, so they cannot differ.
+// an exit code and a hint. It returns nil for a code that is no refusal.
 func (e *execution) refused(code job.Code, mayHaveBegun bool, err error, h hints) error {
 	var refusal Refusal
 	exit, hint := cli.Failed, ""
-	if queue.IsRefused(err, queue.Stopped) {
-		code = api.CodeParentCanceled
-	} else if e.hasOptions() && (queue.IsRefused(err, queue.Invalid) || queue.IsRefused(err, queue.IDReused)) {
-		code = job.CodeArgument
-	}
 	switch code {
 	case api.CodeParentCanceled:
 		refusal, hint = Denied, "nothing was started; clean up in the job itself or by a call, and let the job end"

@@ -26,7 +26,7 @@ func TestExec_withoutAMachinePointsToTheQueue(t *testing.T) {
 		e := &execution{Job: tt.job}
 		e.Note = func(text string) { line = text }
 		e.noteWait(work.Waiting{Jobs: 1})
-		failure, _ := errors.AsType[*cli.Error](e.refused(job.CodeActorNotFound, false, cluster.ErrNotFound, hints{actor: HintNames}))
+		failure, _ := errors.AsType[*cli.Error](e.refused(job.CodeActorNotFound, false, cluster.ErrNotFound, hints{actor: hintNames}))
 		if strings.Contains(line, "--queue") != tt.want || strings.Contains(failure.Hint, "--queue") != tt.want {
 			t.Errorf("%s: the line is %q, and the hint %q", name, line, failure.Hint)
 		}

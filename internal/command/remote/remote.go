@@ -1,8 +1,7 @@
 // Package remote runs jobs on a cluster for the commands, and follows runs.
 //
-// A command reaches its cluster as a node of its own, or through a gateway. [Cluster] hides which, so that output, exit
-// codes and Ctrl-C are the same for both. A command that is a node serves a gateway to itself, so a new request is
-// written once, for the gateway's client. Errors have the exit codes and hints of package cli.
+// A command uses only the API of a gateway. One that has joined its cluster as a node serves that gateway to itself, so
+// output, exit codes and Ctrl-C are the same on both ways. Errors have the exit codes and hints of package cli.
 package remote
 
 import (
@@ -24,8 +23,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/user/weblink"
 )
 
-// A Cluster is a command's connection to a cluster. It is safe for concurrent use. viaGateway implements it, and so does
-// joined, which has a viaGateway in its own process.
+// A Cluster is a command's connection to a cluster. It is safe for concurrent use. Only viaGateway and tests implement it.
 type Cluster interface {
 	// List, Find and Attach are those of [runs.Client].
 	List(ctx context.Context, q journal.RunQuery) (journal.RunList, error)
@@ -53,10 +51,9 @@ type Cluster interface {
 	Batches() Batches
 	// Schedules returns the client for schedules.
 	Schedules() Schedules
-	// WithParent returns the ctx for the work of this process. If the process is a part of a job, its work belongs to
-	// that job's trace and tree. Unless it is a run, it also ends with that job's cancel as its cause. WithParent is called
-	// once, before any work. The caller must call release when the work has ended.
-	WithParent(ctx context.Context, isRun bool) (_ context.Context, release func())
+	// WorkForParent is called once, before any work. If this process is a part of a job, its work then belongs to that
+	// job's trace and tree. Unless it is a run, it also ends with that job's cancel as its cause.
+	WorkForParent()
 	// Group returns a ctx for many jobs. When ctx is done, they end by one cancel, which has that id. The caller must
 	// call release when they have ended.
 	Group(ctx context.Context, id identity.UUID) (_ context.Context, release func())
@@ -69,8 +66,6 @@ type Cluster interface {
 	arguments(ctx context.Context, run journal.Run) []byte
 	// tree counts the runs of the tree of root.
 	tree(ctx context.Context, root journal.Run) (runs.Tree, error)
-	// tieRun makes run end with the job of this process, if there is one, while it is followed in the returned ctx.
-	tieRun(ctx context.Context, run journal.Run, kill bool) (_ context.Context, untie func())
 	// cancelRun cancels a run, and waits for its end.
 	cancelRun(ctx context.Context, run journal.Run, why api.Why) error
 }

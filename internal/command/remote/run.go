@@ -13,6 +13,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/sleep"
 	"github.com/tandem-actors/tandem/internal/command/cli"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
 	"github.com/tandem-actors/tandem/internal/job/runs"
@@ -93,14 +94,12 @@ func (e *execution) followRun(ctx context.Context, f *follower) error {
 		fmt.Fprintf(e.Stderr, "run %s\n", journal.Short(e.run.ID))
 		e.printLink()
 	}
-	untie := func() {}
 	if e.IsTied && !e.isShared() {
-		ctx, untie = e.cluster.tieRun(ctx, e.run, e.Kill)
+		ctx = client.AsCall(ctx) // The gateway ends the run with the job of this process, if there is one.
 	}
 	stopNote := e.noteQueued(ctx)
 	end, err := f.follow(ctx)
 	stopNote()
-	untie()
 	if !e.spec.NoInput && end.Run.State == journal.RunFailed && max(end.Run.Attempt, 1) <= end.Run.Retries {
 		fmt.Fprintln(e.Stderr, "the run had retries left, but an attempt that has taken input, even an empty pipe, is never retried")
 	}

@@ -4,16 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"time"
 
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/sleep"
-	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/client"
 	"github.com/tandem-actors/tandem/internal/job"
@@ -52,22 +49,6 @@ func (e *execution) needsOwnID() bool { return e.ChosenID != identity.UUID{} || 
 
 // hasOptions reports whether the job has Options or a ChosenID.
 func (e *execution) hasOptions() bool { return e.needsOwnID() || queue.PlanOf(&e.Options) != nil }
-
-// requestHashes tell apart the jobs to which a user gives the same id. There are none for an id of this command, which has
-// only one job.
-func (e *execution) requestHashes() queue.RequestHashes {
-	if e.ChosenID == (identity.UUID{}) {
-		return nil
-	}
-	sum := func(kind string, argument []byte) journal.Hash {
-		return sha256.Sum256(fmt.Appendf([]byte(kind), "%q %q %q %q %q %q", e.Actor, e.Endpoint, e.Args, argument, e.Env, e.Dir))
-	}
-	all := queue.RequestHashes{sum("", []byte(e.JSON))}
-	if value, ok := meaning.OfJSON([]byte(e.JSON)); ok {
-		all = append(all, sum("value ", value[:]))
-	}
-	return all
-}
 
 // queue queues the run of e. While it is unknown whether the request has arrived, it repeats that with the same id, and
 // in the end returns a [runs.UnconfirmedError]. A gateway that refuses the id chooses its own.

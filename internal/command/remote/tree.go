@@ -12,10 +12,6 @@ import (
 	"github.com/tandem-actors/tandem/internal/link/lag"
 )
 
-func (c *joined) tree(ctx context.Context, root journal.Run) (runs.Tree, error) {
-	return c.runs.AwaitTree(ctx, root, 0)
-}
-
 func (c viaGateway) tree(ctx context.Context, root journal.Run) (runs.Tree, error) {
 	ctx, stop := lag.WithTimeout(ctx, answerTimeout)
 	defer stop()
