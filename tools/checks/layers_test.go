@@ -49,6 +49,7 @@ var uses = map[string][]string{
 	"builtin":     library,
 	"client":      libraryAnd("internal/job", "internal/gateway"),
 
+	"internal/run":       {},
 	"internal/serve":     library,
 	"internal/job":       library,
 	"internal/viewer":    libraryAnd("internal/serve", "internal/job"),
