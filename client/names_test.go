@@ -114,7 +114,9 @@ func TestNames_Q39ACancelOfAWaitingRunNamesNoLoginWithoutProof(t *testing.T) {
 	t.Parallel()
 	w, ctx := newWorld(t), testkit.Soon(t)
 	hers := must(double.Queue(ctx, w.client(t, "alice").Named("jobs"), 1, options{Delay: time.Hour}))(t)
-	must(w.machine(t, "alice").StopID(cluster.OnBehalfOf(ctx, "vera"), hers.ID(), nil))(t)
+	machine := w.machine(t, "alice")
+	cancel := queue.Cancel{ID: identity.New(), Run: runOf(t, w.Node(), hers.ID()).ID, By: identity.ActorID{Name: "alice/vera", UUID: identity.New()}}
+	must(queue.ClientOf(machine.Internal(door.Key{}).Journal()).Cancel(ctx, cancel))(t)
 	equal(t, must(hers.Info(ctx))(t).Canceller.Name, "unverified:alice/vera")
 }
 

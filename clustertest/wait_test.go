@@ -26,7 +26,7 @@ func (s *shop) questionsDuring(f func()) (awaits int, others []string) {
 		topic, _, _ := strings.Cut(strings.TrimPrefix(subject, prefix+"api."), ".")
 		_, isToQueue := queue.SenderOf(q.Realm, subject)
 		r, _, _ := queue.DecodeRequest(data)
-		if _, isAwait := r.(*queue.Await); isAwait && isToQueue {
+		if w, isWatch := r.(*queue.Watch); isWatch && isToQueue && len(w.Add) > 0 {
 			awaits++
 		} else if slices.Contains([]string{"ids", "runs", "history"}, topic) {
 			others = append(others, topic)

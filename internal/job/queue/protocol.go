@@ -322,6 +322,8 @@ type Return struct {
 	Mismatch *Mismatch `cbor:"60,keyasint,omitempty"` // Nil if the same actor may take it later.
 	// IsBlameless says that the run itself has met no obstacle: its node stops, or has never got it.
 	IsBlameless bool `cbor:"61,keyasint,omitempty"`
+	// IsEarly says that the node still has an earlier attempt of the run.
+	IsEarly bool `cbor:"63,keyasint,omitempty"`
 	// IsMissing says that the node knows nothing of the run. If the store has it as begun, it is lost.
 	IsMissing bool `cbor:"62,keyasint,omitempty"`
 }

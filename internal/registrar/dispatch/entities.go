@@ -41,11 +41,11 @@ func (pt *poolTable) checkKind(a *queue.Add) queue.Answer {
 	return queue.Answer{}
 }
 
-// delayReturned delays the returned run e if it is that of an entity, so that the runs of other keys can pass it. The pause
+// delayReturned delays the returned run e if it is that of an entity, or has come early, so that other runs can pass it. The pause
 // grows as the run keeps returning, because each return raises its version, which has a limit. The time since its request
 // would not do, since a run may have waited for a month before its first try.
-func (rd *round) delayReturned(e *store.Entry) {
-	if lease.IsEntity(e.Record.Run.Actor.Name) {
+func (rd *round) delayReturned(e *store.Entry, isEarly bool) {
+	if isEarly || lease.IsEntity(e.Record.Run.Actor.Name) {
 		least := min(returnPause*time.Duration(1+max(e.Record.Run.Moves, 0)/movesPerPause), maxReturnPause/4)
 		rd.delay(e, least+rand.N(3*least))
 	}

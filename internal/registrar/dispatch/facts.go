@@ -209,7 +209,7 @@ func (s *queueState) requeueReturned(a *assignment, e *store.Entry, r queue.Retu
 	e = revise(e, a.version+queue.ReturnVersionStep-e.Record.Run.Moves)
 	e.Cancel = cmp.Or(a.cancel, e.Cancel)
 	if !r.IsBlameless {
-		s.round.delayReturned(e)
+		s.round.delayReturned(e, r.IsEarly)
 	}
 	if r.Mismatch != nil {
 		s.noteMismatch(e, r.Mismatch)

@@ -246,3 +246,18 @@ func TestRequest_Q9_isRemovedWhenItsRunBeginsOrEnds(t *testing.T) {
 		}
 	})
 }
+
+func TestReturn_ofAnEarlyRetryLetsOtherRunsPass(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		early, next := w.add(), w.add()
+		x := wants(a, 1)
+		run := w.ask(x).Assigned[0].Run
+		x.Returned = []queue.Return{{Run: early, Version: run.Moves, IsEarly: true}}
+		if got := w.ask(x).Assigned; len(got) != 1 || got[0].Run.ID != next {
+			w.Errorf("got %+v, want the next run", got)
+		}
+		w.live(maxReturnPause)
+		w.takes(a, early)
+	})
+}

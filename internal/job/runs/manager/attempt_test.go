@@ -191,12 +191,12 @@ func TestTake_beginsNoAttemptBesideALostOne(t *testing.T) {
 		})
 		subqueue := queue.Subqueue{Actor: "math", Owner: "alice"}
 		w.notify(queue.Notice{Offers: []queue.Offer{{Subqueue: subqueue, Runs: 1, Endpoints: []string{"count"}, Actor: w.actor.ID()}}})
-		if _, ended := d.heard(); !d.isAssigned || len(ended) > 0 {
-			w.Errorf("the second attempt is assigned: %t; the ends are %+v", d.isAssigned, ended)
+		second := queue.Return{Run: d.run.ID, Version: d.run.Moves, IsEarly: true}
+		if returned, ended := d.heard(); !slices.Equal(returned, []queue.Return{second}) || len(ended) > 0 {
+			w.Errorf("while the first attempt works, the node returns %v, and the ends are %+v", returned, ended)
 		}
-		d.heard()
 		w.notify(queue.Notice{Expected: d.unbegun()})
-		if returned, ended := d.heard(); !slices.Equal(returned, d.neverGot()) || len(ended) != 1 || ended[0].Run.Attempt == 2 {
+		if returned, ended := d.heard(); !slices.Equal(returned, []queue.Return{second, second}) || len(ended) != 1 || ended[0].Run.Attempt == 2 {
 			w.Errorf("the node returns %v, and the ends are %+v", returned, ended)
 		}
 	})

@@ -95,6 +95,7 @@ type consumer struct {
 	declined     map[offerKey]queue.Want
 	ended        []ended
 	returned     []queue.Return
+	early        []queue.Return        // See returnEarly. They leave held as it is.
 	mismatched   []journal.Run         // The runs of returned that the store may still have as running.
 	changed      map[identity.UUID]int // How often the state of each attempt has changed since it was confirmed.
 	expected     map[identity.UUID]int // The runs that the dispatcher has asked about, and their versions.
@@ -384,7 +385,7 @@ func (c *consumer) decrementBusy(p *pool.Pool) {
 // isSettled reports whether the dispatcher has given the node no run that is neither begun nor returned. The manager's
 // lock is held.
 func (c *consumer) isSettled() bool {
-	return c.pending == nil && !c.hasLostAnswer && len(c.returned)+len(c.expected) == 0
+	return c.pending == nil && !c.hasLostAnswer && len(c.returned)+len(c.early)+len(c.expected) == 0
 }
 
 // isDone reports whether the node owes the dispatcher nothing: every assigned run has begun or was returned, and all

@@ -21,6 +21,7 @@ type request struct {
 	reservations [][]*reservation      // For each Want.
 	offers       []int                 // For each Want, how many offers its reserver had got.
 	changes      map[identity.UUID]int // For each of States, the count in consumer.changed.
+	ownReturns   int                   // How many of Returned are from consumer.returned. The others are from consumer.early.
 	sent         process.Instant
 	laneBytes    int // The estimated size of the Wants for lanes.
 }
@@ -61,6 +62,7 @@ func (req *request) workers() (n int) {
 func (c *consumer) nextRequest(room int) *request {
 	c.checkExpected()
 	req := &request{Exchange: queue.Exchange{Node: c.node.ID().Node, Returned: c.nextReturns(room / 2), IsUnsure: c.hasLostAnswer}}
+	req.ownReturns, req.Returned = len(req.Returned), append(req.Returned, c.early...)
 	// busy counts the runs that each pool will have once this request has delivered its ends.
 	busy := maps.Clone(c.busy)
 	req.Ended = slices.Grow(req.Ended, min(len(c.ended), maxPresized))
@@ -102,17 +104,27 @@ func (c *consumer) nextRequest(room int) *request {
 // lacks will never arrive. It stays in c.held until its return is confirmed. c.mu is held.
 func (c *consumer) checkExpected() {
 	for id, version := range c.expected {
-		if c.held[id] {
-			continue
-		}
-		if end, ok := c.host.stateOf(id); ok && end.Run.Moves > version { // The store has lost that end.
+		state, isKnown := c.host.stateOf(id)
+		switch isLater := state.Run.Moves > version; {
+		case c.held[id] && isKnown && !isLater:
+			c.returnEarly(id, version)
+		case c.held[id]:
+		case isKnown && isLater: // The store has lost that end.
 			c.changed[id]++
-			continue
+		default:
+			c.held[id] = true
+			c.returned = append(c.returned, queue.Return{Run: id, Version: version, IsBlameless: true, IsMissing: true})
 		}
-		c.held[id] = true
-		c.returned = append(c.returned, queue.Return{Run: id, Version: version, IsBlameless: true, IsMissing: true})
 	}
 	clear(c.expected)
+}
+
+// returnEarly returns a retry that has come while the node still has an earlier attempt, which the dispatcher has called
+// lost. Nothing would renew the lease of that retry. c.mu is held.
+func (c *consumer) returnEarly(id identity.UUID, version int) {
+	if r := (queue.Return{Run: id, Version: version, IsEarly: true}); !slices.Contains(c.early, r) {
+		c.early = append(c.early, r)
+	}
 }
 
 // addStates adds as many changed states to req as fit into room bytes, but at least one if it has no end. c.mu is held.
@@ -206,7 +218,7 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 		c.outbox.confirm(e.record.Run.ID)
 		c.host.decide(e.record.Run.ID, slices.Contains(a.Retried, e.record.Run.ID))
 	}
-	for _, r := range req.Returned {
+	for _, r := range req.Returned[:req.ownReturns] {
 		delete(c.held, r.Run)
 		c.mismatched = slices.DeleteFunc(c.mismatched, func(run journal.Run) bool { return run.ID == r.Run })
 	}
@@ -214,16 +226,21 @@ func (c *consumer) settleRequest(req *request, a *queue.Answer) {
 	for _, r := range a.Unbegun {
 		c.expected[r.Run] = r.Version
 	}
-	// Ignore a retry while the node still holds an earlier attempt, which the dispatcher declared lost. The retry is
-	// returned when the dispatcher asks about it.
-	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool { return next.Run.Attempt > 1 && c.held[next.Run.ID] })
+	c.early = slices.Delete(c.early, 0, len(req.Returned)-req.ownReturns)
+	a.Assigned = slices.DeleteFunc(a.Assigned, func(next queue.Assignment) bool {
+		isEarly := next.Run.Attempt > 1 && c.held[next.Run.ID]
+		if isEarly {
+			c.returnEarly(next.Run.ID, next.Run.Moves)
+		}
+		return isEarly
+	})
 	// Renew the leases from now on, because downloading a run's request may take longer than its lease.
 	for i := range a.Assigned {
 		c.leases.add(&a.Assigned[i].Run, req.sent)
 	}
 	// If an earlier answer was lost, a.Unbegun included the runs that it assigned, so the node need not ask again.
 	c.hasLostAnswer = false
-	c.ended, c.returned = slices.Delete(c.ended, 0, len(req.Ended)), slices.Delete(c.returned, 0, len(req.Returned))
+	c.ended, c.returned = slices.Delete(c.ended, 0, len(req.Ended)), slices.Delete(c.returned, 0, req.ownReturns)
 	// req.reservations groups the free workers by the set of queued runs that they asked for, and a.Left says in the
 	// same order how many of these runs still wait. The workers of a group share a reserver, which keeps that number.
 	// The dispatcher also sends the number unasked, as an offer. If one arrived during the request, it is unknown which
