@@ -164,7 +164,8 @@ func TestAwaitEnd_costsNoMessagesWhileItLasts(t *testing.T) {
 func TestAwaitEnd_givesAnEndToAllCallersOfItsOwner(t *testing.T) {
 	inNewsroom(t, func(d *newsroom) {
 		run, foreign := identity.New(), d.waits(identity.New(), "bob")
-		first, second, leaving := d.waits(run, "ann"), d.waits(run, "ann"), d.waits(run, "ann")
+		first, second := d.waits(run, "ann"), d.waits(run, "ann")
+		leaving := d.waits(run, "ann")
 		d.want("waits", first, second)
 		leaving.stop()
 		d.want("elsewhere", d.waits(run, "bob"), leaving)

@@ -187,7 +187,8 @@ func TestQ38_aWatchEndsWithItsDropOrItsSession(t *testing.T) {
 	inWorld(t, func(w *world) {
 		id := w.add()
 		run := queue.Watched{Run: id}
-		dropper, replaced, quiet, staying := w.watches(run), w.watches(run), w.watches(run), w.watches(run)
+		dropper, replaced := w.watches(run), w.watches(run)
+		quiet, staying := w.watches(run), w.watches(run)
 		dropper.send(&queue.Watch{Session: 1, Drop: []identity.UUID{id}})
 		replaced.send(&queue.Watch{Session: 2, IsFirst: true})
 		if n := w.queueState.watches.count; n != 2 {

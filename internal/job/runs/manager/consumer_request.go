@@ -105,11 +105,13 @@ func (c *consumer) nextRequest(room int) *request {
 func (c *consumer) checkExpected() {
 	for id, version := range c.expected {
 		state, isKnown := c.host.stateOf(id)
-		switch isLater := state.Run.Moves > version; {
-		case c.held[id] && isKnown && !isLater:
-			c.returnEarly(id, version)
+		isLater := isKnown && state.Run.Moves > version
+		switch {
 		case c.held[id]:
-		case isKnown && isLater: // The store has lost that end.
+			if isKnown && !isLater {
+				c.returnEarly(id, version)
+			}
+		case isLater: // The store has lost that end.
 			c.changed[id]++
 		default:
 			c.held[id] = true

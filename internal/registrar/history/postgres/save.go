@@ -115,7 +115,8 @@ func (s saver) merge(ctx context.Context, entries []*store.Entry) (changed []row
 //
 // A row that follows none replaces the table's only where [store.Merge] would surely take it as it is. The bits of a
 // version above the eighth are the moves of a run, and those of a restored run may still rise below the fourth. Nor does
-// such a row replace one end of a run by another, because its writer would count the run again.
+// such a row replace one end of a run by another, because its writer would count the run again. Only a leader term replaces
+// a row by one of another kind, which is a run or its withdrawal.
 //
 // For a few rows, starting the plan costs more than writing them. So the statement has no step that stores its rows, as
 // WITH, ORDER BY and an unnest in FROM would.
@@ -143,6 +144,7 @@ var upsert = sync.OnceValue(func() string {
 			AND (e.node IS NOT DISTINCT FROM excluded.node OR excluded.version >> 8 > e.version >> 8)
 			AND (e.key IS NULL OR excluded.key IS NOT NULL)
 			AND (e.kind <> 'run' OR e.pinned OR excluded.pinned)
+			OR $1 IS NOT NULL AND excluded.follows IS NULL AND e.kind <> excluded.kind AND excluded.version > e.version
 		RETURNING id`,
 		strings.Join(names, ", "), strings.Join(arrays, ", "), strings.Join(updates[1:], ", "), tailDigits)
 })
