@@ -4,6 +4,7 @@
 //
 // URL is an empty database, and PID the main process of its PostgreSQL. Each line of the output is a figure, a tab and a
 // value. This file is compiled with either tandem.go or river.go, so that both systems are measured by the same code.
+// $PROFILE begins the names of the files that get profiles of the phases.
 package main
 
 import (
@@ -13,6 +14,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/metrics"
+	"runtime/pprof"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,7 +84,7 @@ func (b *bench) begin(ctx context.Context) {
 func (b *bench) fill(ctx context.Context) {
 	b.held.Lock()
 	var took time.Duration
-	took, b.usedToQueue = b.measure(func() {
+	took, b.usedToQueue = b.measure("queuing", func() {
 		inParallel(func() bool {
 			n := int(b.queued.Add(1))
 			if n <= b.runs {
@@ -96,7 +99,7 @@ func (b *bench) fill(ctx context.Context) {
 // drain lets the handlers go, and waits until the ends of the backlog are stored.
 func (b *bench) drain(ctx context.Context) {
 	note("MB of live heap with the backlog", liveHeap())
-	took, used := b.measure(func() {
+	took, used := b.measure("ending", func() {
 		b.held.Unlock()
 		for b.ran.Load() < int64(b.runs) {
 			time.Sleep(2 * time.Millisecond)
@@ -127,7 +130,7 @@ func (b *bench) bulk(ctx context.Context) {
 	for i := range jobs {
 		jobs[i].Arg = i
 	}
-	took, _ := b.measure(func() { b.system.queueAll(ctx, jobs) })
+	took, _ := b.measure("bulk", func() { b.system.queueAll(ctx, jobs) })
 	note("queued in bulk/s", float64(b.runs)/took.Seconds())
 }
 
@@ -143,12 +146,42 @@ func inParallel(step func() bool) {
 	wg.Wait()
 }
 
-// measure returns how long work takes, and its processor time with that of the database.
-func (b *bench) measure(work func()) (took, used time.Duration) {
-	before, began := b.processorTime(), time.Now()
+// measure returns how long work takes, and its processor time with that of the database. It notes its costs for each run.
+func (b *bench) measure(phase string, work func()) (took, used time.Duration) {
+	defer profile(phase)()
+	before, counted := b.processorTime(), counters()
+	began := time.Now()
 	work()
 	took = time.Since(began)
+	for i, count := range counters() {
+		note(phase+": "+counterNames[i]+" for a run", (count-counted[i])/float64(b.runs))
+	}
 	return took, b.processorTime() - before
+}
+
+var counterNames = [...]string{"allocations", "bytes allocated", "goroutines", "writes"}
+
+// counters returns what this process has done so far. Unlike times, these figures hardly depend on the load.
+func counters() [len(counterNames)]float64 {
+	m := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/sched/goroutines-created:goroutines"}}
+	metrics.Read(m)
+	var other, writes float64
+	must(fmt.Sscanf(string(must(os.ReadFile("/proc/self/io"))), "rchar: %f\nwchar: %f\nsyscr: %f\nsyscw: %f", &other, &other, &other, &writes))
+	return [...]float64{float64(m[0].Value.Uint64()), float64(m[1].Value.Uint64()), float64(m[2].Value.Uint64()), writes}
+}
+
+// profile records a phase until stop is called, if $PROFILE is set. The allocations are those since the start.
+func profile(phase string) (stop func()) {
+	prefix := os.Getenv("PROFILE")
+	if prefix == "" {
+		return func() {}
+	}
+	must(0, pprof.StartCPUProfile(must(os.Create(prefix+phase+".cpu"))))
+	return func() {
+		pprof.StopCPUProfile()
+		runtime.GC()
+		must(0, pprof.Lookup("allocs").WriteTo(must(os.Create(prefix+phase+".allocs")), 0))
+	}
 }
 
 func (b *bench) processorTime() time.Duration {
