@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/tandem-actors/tandem/identity"
 )
@@ -152,6 +153,9 @@ func (r *RunRecord) Text() (text []byte) {
 
 // oneLine returns the start of text, with spaces in place of control characters.
 func oneLine(text string) string {
+	if len(text) <= maxSummary && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl) {
+		return text
+	}
 	var b strings.Builder
 	n := 0
 	for _, c := range text {

@@ -37,15 +37,22 @@ func (r *RunRecord) HideStdin() {
 
 // HideStdin replaces the member stdin in the summary of r with [HiddenStdin].
 func (r *Run) HideStdin() {
-	if strings.HasPrefix(strings.TrimSpace(r.Summary), "{") {
-		summary, _ := withoutStdin([]byte(r.Summary))
-		r.Summary = string(summary)
+	if strings.HasPrefix(strings.TrimSpace(r.Summary), "{") && mayNameStdin([]byte(r.Summary)) {
+		if summary, hadStdin := withoutStdin([]byte(r.Summary)); hadStdin {
+			r.Summary = string(summary)
+		}
 	}
 }
 
 // mayNameStdin reports whether a name in the JSON text could match stdin. Unicode has a third form of its first letter.
 func mayNameStdin(text []byte) bool {
-	return bytes.Contains(text, []byte(`\u`)) || bytes.Contains(bytes.ToLower(text), []byte("tdin"))
+	const rest = "tdin"
+	for i := 0; i+len(rest) <= len(text); i++ {
+		if text[i]|0x20 == rest[0] && bytes.EqualFold(text[i:i+len(rest)], []byte(rest)) {
+			return true
+		}
+	}
+	return bytes.Contains(text, []byte(`\u`))
 }
 
 // stdinName matches each way to write the name stdin in JSON.

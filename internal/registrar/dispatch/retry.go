@@ -132,19 +132,28 @@ func (rt *retryTable) prepareAttempt(e *store.Entry, want *queue.Want, given *qu
 	var forRetry, kept *queue.Waiting
 	switch {
 	case r.MayRetry():
-		forRetry = e.Waiting
+		forRetry = new(*e.Waiting)
 	case rules.RequeueOnDrain || given.Losses < rules.Losses:
 		r.IsRepeatable, r.Attempt = true, max(r.Attempt, 1)
-		kept = e.Waiting
+		kept = new(*e.Waiting)
 	// A node gives back only a small request, and drops what it does not know. A run that has snoozed will probably do
 	// so again.
 	case len(given.Parts) > 0 || given.MinRelease != "" || given.Requeues > 0:
-		kept = e.Waiting
+		kept = new(*e.Waiting)
 	default:
 		return
 	}
-	// Write the template as a new entry, and load it into rt.
-	rt.adopt(rt.round.writeNote(nil, store.NoteRetryTemplate, queue.Marshal(retryTemplate{Run: *r, Waiting: forRetry, Kept: kept, Rules: rules})))
+	t := &retryTemplate{Run: *r, Waiting: forRetry, Kept: kept, Rules: rules}
+	rt.templates[r.ID] = t
+	rt.reserved += t.cost()
+	rt.save(t)
+}
+
+// save writes t, which is new or has changed.
+func (rt *retryTable) save(t *retryTemplate) {
+	written := *rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t))
+	written.Data = nil // t has all of that.
+	t.note = &written
 }
 
 // setRetries sets how often r may be retried. A run with retries numbers its attempts, starting at 1. prepareAttempt
@@ -160,7 +169,7 @@ func setRetries(r *journal.Run, retries int) {
 func (rt *retryTable) hold(run identity.UUID) {
 	if t := rt.templates[run]; t.request() != nil && !t.IsHeld {
 		t.IsHeld = true
-		rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
+		rt.save(t)
 	}
 }
 
@@ -200,7 +209,7 @@ func (rt *retryTable) noteInput(node identity.NodeID, in *queue.Input) (isCurren
 	} else {
 		t.HasInput = true
 	}
-	rt.adopt(rt.round.writeNote(t.note, store.NoteRetryTemplate, queue.Marshal(t)))
+	rt.save(t)
 	return true
 }
 

@@ -150,11 +150,12 @@ func (m *Manager) conclude(r *run, o *outcome) {
 
 // publishEnd tells the journal and the readers of r that it is over. m.mu is held.
 func (m *Manager) publishEnd(r *run) {
-	e := r.Run.Event()
-	// The wave identifies the cancel that ended the run, if any. All may read events, so private error texts are
-	// hidden.
-	e.Wave, e.Reason = r.wave, r.publicReason()
-	m.node.Internal(door.Key{}).Journal().Add(&e)
+	// Queued runs are too many for the journal, which is needed only for the path of a cancel.
+	if r.assignment == nil || r.wave != (identity.UUID{}) {
+		e := r.Run.Event()
+		e.Wave, e.Reason = r.wave, r.publicReason() // All may read events, so private error texts are hidden.
+		m.node.Internal(door.Key{}).Journal().Add(&e)
+	}
 	r.wakeReaders()
 	m.keepIn(&m.ended, r)
 }

@@ -250,7 +250,9 @@ func (m *Manager) markRunning(r *run) (at time.Time, ok bool) {
 	if r.Run.Since.IsZero() {
 		r.Run.Since = r.Run.Begun
 	}
-	m.node.Internal(door.Key{}).Journal().Add(new(r.Run.Event()))
+	if r.assignment == nil {
+		m.node.Internal(door.Key{}).Journal().Add(new(r.Run.Event()))
+	}
 	m.reportBegin(r)
 	// Start the countdown that cancels the run if no reader attaches.
 	m.resetUnattended(r)
