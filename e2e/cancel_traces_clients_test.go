@@ -21,7 +21,7 @@ import (
 
 	goclient "github.com/tandem-actors/tandem/client"
 	"github.com/tandem-actors/tandem/cluster"
-	"github.com/tandem-actors/tandem/internal/base/door"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/testkit/otlpsink"
 	"github.com/tandem-actors/tandem/telemetry"
 )
@@ -186,10 +186,10 @@ func cancelByGoNode(o *runCluster, sink *otlpsink.Sink) func(*tracedCancel) {
 		var err error
 		ctx := telemetry.Extract(soon(c.T), c.span)
 		switch c.kind {
-		case ofTree, ofChain, ofReplaced:
+		case ofWaiting, ofRetry, ofTree, ofChain, ofReplaced:
 			c.cancelRunInGo(n.Named)
 		case ofOwner:
-			_, err = n.Internal(door.Key{}).StopOwner(ctx, "alice", errors.New(c.reason))
+			_, err = runs.Client{Node: n}.StopOwner(ctx, "alice", c.reason)
 		default:
 			_, err = n.StopID(ctx, c.id, errors.New(c.reason))
 		}

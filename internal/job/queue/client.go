@@ -330,7 +330,6 @@ func (c *Client) Cancel(ctx context.Context, cancel Cancel) (Answer, error) {
 // Add adds the runs that more counts or names to those of a.
 func (a *Answer) Add(more Answer) {
 	a.Count += more.Count
-	a.OnTheirWay += more.OnTheirWay
 	a.Recalled = append(a.Recalled, more.Recalled...)
 	a.Ended = append(a.Ended, more.Ended...)
 }

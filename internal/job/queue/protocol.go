@@ -37,18 +37,17 @@ const (
 	ReturnVersionStep = 3 // The node has returned it.
 )
 
-// An Answer answers a [Request]. Keys 13, 15, 16 and 32 are retired.
+// An Answer answers a [Request]. Keys 12, 13, 15, 16 and 32 are retired.
 type Answer struct {
 	Refusal Refusal `cbor:"1,keyasint,omitempty"`
 	Why     string  `cbor:"2,keyasint,omitempty"` // The text of the refusal.
 
-	Run        *journal.Run    `cbor:"3,keyasint,omitempty"`  // After Add, Await, and the Cancel of one run.
-	Count      int             `cbor:"4,keyasint,omitempty"`  // How many runs a Cancel or a Release has changed, or how many News a Watch has caused.
-	More       bool            `cbor:"5,keyasint,omitempty"`  // That is still under way, and the request must be repeated.
-	Ended      []identity.UUID `cbor:"11,keyasint,omitempty"` // Some of the runs that Count counts.
-	OnTheirWay int             `cbor:"12,keyasint,omitempty"` // How many runs that a Cancel selects may be on their way to nodes.
-	Recalled   []identity.UUID `cbor:"70,keyasint,omitempty"` // Those of them that may be prefetched. They end when they return.
-	Data       []byte          `cbor:"6,keyasint,omitempty"`  // Of the part or the piece.
+	Run      *journal.Run    `cbor:"3,keyasint,omitempty"`  // After Add, Await, and the Cancel of one run.
+	Count    int             `cbor:"4,keyasint,omitempty"`  // How many runs a Cancel or a Release has changed, or how many News a Watch has caused.
+	More     bool            `cbor:"5,keyasint,omitempty"`  // That is still under way, and the request must be repeated.
+	Ended    []identity.UUID `cbor:"11,keyasint,omitempty"` // Some of the runs that Count counts.
+	Recalled []identity.UUID `cbor:"70,keyasint,omitempty"` // The runs that a Cancel selects and that may be prefetched. They end when they return.
+	Data     []byte          `cbor:"6,keyasint,omitempty"`  // Of the part or the piece.
 
 	Added []Added `cbor:"90,keyasint,omitempty"` // After Adds.
 

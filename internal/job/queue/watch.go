@@ -12,7 +12,7 @@ import (
 
 const (
 	// MaxWatched is how many runs one [Watch] may add, and how many it may drop.
-	MaxWatched = 1024
+	MaxWatched = 256
 	// WatchEvery is the longest pause between the requests of a session.
 	//
 	// Limit (failures): Wait for the end of a run at a dispatcher that crashes or hangs: {} and {AnswerTimeout}. If no retry can

@@ -20,6 +20,8 @@ type assignment struct {
 	parts   []identity.UUID // Of its request, until it has begun.
 	askAt   time.Time       // When its node is next asked whether it has the run.
 
+	isProof bool // The queue has given the run to its node, which may therefore act as its owner (Q39).
+
 	// These are for a run that bypasses the queue.
 	isNew   bool // This term has added it.
 	isShown bool // A repeat of its start has got it.
@@ -130,6 +132,7 @@ func (at *assignmentTable) add(e *store.Entry) {
 		State: r.State, Stored: r.Stored, IsOverdue: r.IsOverdue,
 	}
 	a := &assignment{run: run, since: at.round.now, askAt: at.round.now.Add(maintainEvery), version: r.Moves, cancel: e.Cancel}
+	a.isProof = isFromQueue(e)
 	if e.Waiting != nil {
 		a.parts = e.Waiting.Parts // They must be deleted later.
 	}

@@ -38,6 +38,7 @@ func (ct contactTable) hear(node identity.NodeID, now time.Time) { ct[node] = co
 
 // checkAssigned does the periodic work for each run that a node has. It repeats cancels, and asks nodes about their runs.
 func (s *queueState) checkAssigned() {
+	inCanceledTrees := make(map[*cancelMarker][]identity.UUID)
 	for id, a := range s.assigned.all() {
 		if a.isLost() {
 			if s.round.hasCome(a.freeGroupAt) {
@@ -52,8 +53,11 @@ func (s *queueState) checkAssigned() {
 		if a.cancel != nil {
 			s.assigned.sendCancel(a)
 		} else if m := s.markers.ofTreeWith(&a.run); m != nil {
-			s.stopLater([]identity.UUID{id}, &m.Cancel)
+			inCanceledTrees[m] = append(inCanceledTrees[m], id)
 		}
+	}
+	for m, ids := range inCanceledTrees {
+		s.stopLater(ids, &m.Cancel)
 	}
 }
 
@@ -66,7 +70,8 @@ func (s *queueState) checkNodes() {
 		return
 	}
 	isAlive, incomplete := s.cfg.Nodes()
-	if incomplete != nil { // A registrar that has just started, or is cut off itself, does not know who is silent.
+	if incomplete != nil { // A registrar that has just started, or is cut off itself, only knows who is back.
+		s.clearHeard()
 		return
 	}
 	var silent []identity.UUID
@@ -78,6 +83,15 @@ func (s *queueState) checkNodes() {
 	s.detector.SetSilent(silent)
 	for _, node := range silent {
 		s.loseIfGone(node)
+	}
+}
+
+// clearHeard ends the silence of the nodes that have just been heard.
+func (s *queueState) clearHeard() {
+	for node, c := range s.contacts {
+		if s.round.now.Sub(c.heardAt) < registerWithin {
+			s.detector.Hear(node.UUID)
+		}
 	}
 }
 

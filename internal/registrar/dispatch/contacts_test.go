@@ -151,6 +151,17 @@ func TestSilence_W10_isNotDecidedByAnIncompleteRegistry(t *testing.T) {
 	})
 }
 
+func TestSilence_W10_endsWithAnIncompleteRegistry(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, _ := w.onlySpeaksForItself()
+		w.isSilentAfter(quietAfter+(maxUnanswered+1)*maintainEvery, true)
+		w.cfg.Nodes = func() (map[identity.NodeID]bool, error) { return nil, errors.New("it is cut off") }
+		w.isSilentAfter(maintainEvery, true)
+		w.sessionOf(a)
+		w.isSilentAfter(maintainEvery, false)
+	})
+}
+
 func TestSilence_W10_losesTheRunsOfANodeThatIsKnownToHaveEnded(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.join("a"), w.join("b")

@@ -264,10 +264,22 @@ func (c *Config) answer(reply string, a queue.Answer) {
 // allow. The starts of one message stay together. It never blocks.
 func (in *inbox) gather(first *call) []*call {
 	calls, size := first.appendTo(nil), first.size
-	for len(in.calls) > 0 && len(calls) < roundCalls && size < roundBytes {
+	for reads := first.extraReads(); len(in.calls) > 0 && len(calls)+reads < roundCalls && size < roundBytes; {
 		c := <-in.calls
 		calls, size = c.appendTo(calls), size+c.size
+		reads += c.extraReads()
 	}
 	in.bytes.Add(int64(-size))
 	return calls
+}
+
+// extraReads returns how many records c may make its round read whose size its own does not bound.
+func (c *call) extraReads() int {
+	switch r := c.request.(type) {
+	case *queue.Watch:
+		return len(r.Add)
+	case *queue.Exchange:
+		return len(r.States)
+	}
+	return 0
 }

@@ -180,6 +180,17 @@ func TestInbox_dropsRequestsWhileItsBytesAreUsedUp(t *testing.T) {
 	}
 }
 
+func TestInbox_countsTheReadsOfAWatchAsCalls(t *testing.T) {
+	t.Parallel()
+	in := &inbox{calls: make(chan *call, roundCalls)}
+	for range cap(in.calls) {
+		in.put(&call{request: &queue.Watch{Add: make([]queue.Watched, queue.MaxWatched)}})
+	}
+	if got := len(in.gather(<-in.calls)) * queue.MaxWatched; got > roundCalls+queue.MaxWatched {
+		t.Errorf("a round reads %d runs", got)
+	}
+}
+
 // A termWithBodiesOnly fails the reads without bodies, such as those of the search for a chain.
 type termWithBodiesOnly struct{ *memoryStore }
 

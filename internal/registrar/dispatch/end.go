@@ -92,18 +92,15 @@ func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 	}
 	s.prefetch.noteCancel(c)
 	var onNodes, recalled []identity.UUID
-	onTheirWay := 0 // Their nodes may not have received them yet.
 	for id, a := range s.assigned.all() {
 		if !c.Selects(&a.run) {
 			continue
 		}
 		onNodes = append(onNodes, id)
 		a.cancelSoon(c, s.round.now)
-		if a.isUnbegun() {
-			onTheirWay++
-			if len(recalled) < maxChanged && s.prefetch.isRecalled(a.run.Node, subqueueOf(&a.run)) {
-				recalled = append(recalled, id)
-			}
+		mayBePrefetched := a.isUnbegun() && s.prefetch.isRecalled(a.run.Node, subqueueOf(&a.run))
+		if mayBePrefetched && len(recalled) < maxChanged {
+			recalled = append(recalled, id)
 		}
 	}
 	// Store the cancel with the runs that must start no others. false says that onNodes lists the selected runs
@@ -112,7 +109,7 @@ func (s *queueState) cancelMany(c *queue.Cancel) queue.Answer {
 	// Take the waiting runs out of the dispatch order, so that none starts before its turn to be canceled.
 	ids := slices.Concat(onNodes, s.order.Extract(func(k *order.Kind) bool { return c.Selects(&journal.Run{By: k.By, Batch: k.Batch}) }))
 	s.bulk.start(&bulkChange{ids: ids, key: c.ID, cancel: c, apply: func(e *store.Entry) bool { return s.cancelOne(e, c) }})
-	return queue.Answer{OnTheirWay: onTheirWay, Recalled: recalled}
+	return queue.Answer{Recalled: recalled}
 }
 
 // cancelOne cancels the run e, and reports whether that has ended it. A waiting run ends at once. One that a node has

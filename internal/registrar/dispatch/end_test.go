@@ -17,8 +17,8 @@ func TestCancel_Q6CountsEachRunOnceAcrossItsRepeats(t *testing.T) {
 		if !first.More || last.More {
 			w.Fatal("the cancel does not take exactly two requests")
 		}
-		if ended, assigned := first.Count+last.Count, first.OnTheirWay+last.OnTheirWay; ended != len(ids) || assigned != 1 {
-			w.Errorf("it counts %d ended runs and %d on their way, want %d and 1", ended, assigned, len(ids))
+		if ended := first.Count + last.Count; ended != len(ids) {
+			w.Errorf("it counts %d ended runs, want %d", ended, len(ids))
 		}
 		w.is(journal.RunQueued, w.add())
 	})

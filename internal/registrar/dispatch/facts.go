@@ -79,12 +79,16 @@ func (s *queueState) entryOf(node identity.NodeID, record *journal.RunRecord) *s
 	if record.Check(node) != nil {
 		return nil
 	}
+	stored := s.round.runAt(record.Run.ID)
+	if stored != nil {
+		record.Run.By = stored.Record.Run.By // No node may give a run to another owner.
+	}
 	if record.Partial { // The lower-ranking source lets the whole record replace it later.
 		return &store.Entry{Record: record, Source: store.FromList}
 	}
 	if !record.NoArgs && record.Args == nil {
 		record.NoArgs = true
-		if stored := s.round.runAt(record.Run.ID); stored != nil {
+		if stored != nil {
 			record.Args, record.NoArgs = stored.Record.Args, stored.Record.NoArgs
 		}
 	}
@@ -109,6 +113,9 @@ func (s *queueState) applyState(node identity.NodeID, record *journal.RunRecord,
 		answer.Cancels = append(answer.Cancels, queue.Cancel{ID: identity.New(), Run: r.ID, Reason: store.VerdictCancel})
 	case a.isAttempt(node, r) && !a.isLost():
 		fact.Cancel = a.cancel
+		if stored != nil && !isFromQueue(stored) && r.Stored {
+			fact.Source = store.FromList // As in takeStray.
+		}
 		if merged := store.Merge(stored, fact); merged != stored {
 			s.round.write(merged)
 		}
@@ -160,8 +167,11 @@ func (s *queueState) applyEnd(node identity.NodeID, record *journal.RunRecord, a
 func (s *queueState) takeStray(fact *store.Entry) {
 	id := fact.ID()
 	stored := s.round.entries[id]
-	if a := s.assigned.of(id); a != nil && fact.IsOpen() {
-		fact.Cancel = a.cancel
+	if fact.IsOpen() {
+		fact.Cancel = s.cancelOfStray(stored)
+		if !isFromQueue(stored) {
+			fact.Source = store.FromList // It is only the word of its node; see assignment.isProof.
+		}
 	}
 	merged := store.Merge(stored, fact)
 	if merged == stored {
@@ -179,6 +189,27 @@ func (s *queueState) takeStray(fact *store.Entry) {
 	if merged.IsOpen() || stored == nil || stored.IsOpen() { // A run ends only once for those that wait for it.
 		s.adopt(merged)
 	}
+}
+
+// cancelOfStray returns the cancel that must reach a later attempt of the stored run e, or nil. e may be nil.
+func (s *queueState) cancelOfStray(e *store.Entry) *queue.Cancel {
+	if e == nil || e.Record == nil {
+		return nil
+	}
+	r := &e.Record.Run
+	if a := s.assigned.of(r.ID); a != nil {
+		return a.cancel
+	}
+	if r.State != journal.RunCanceled {
+		return nil
+	}
+	return &queue.Cancel{ID: identity.New(), Run: r.ID, By: r.Canceller, Reason: r.Reason}
+}
+
+// isFromQueue reports whether e, which may be nil, is an open run that the queue itself has accepted.
+func isFromQueue(e *store.Entry) bool {
+	isOpen := e != nil && e.IsOpen()
+	return isOpen && e.Record.Run.Stored && e.Source == store.FromReport
 }
 
 // takeBack lets a run wait again that node has returned without beginning it. A return may arrive twice or late, so it

@@ -188,3 +188,44 @@ func TestMissing_W8_returnsARunThatHasNotBegunAndLosesAnyOther(t *testing.T) {
 		}
 	})
 }
+
+func TestFact_W6_aLaterAttemptOfACanceledRunGetsTheCancel(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, id := w.join("a", "job"), w.add()
+		whenWaiting := w.backup()
+		w.ask(returns(w.takes(a, id)[0]))
+		begin := w.report(w.takes(a, id)[0], journal.RunRunning)
+		whenWaiting()
+		w.ask(cancels(id))
+		w.notice(a)
+		w.tells(begin)
+		w.pass(maintainEvery)
+		if got := w.notice(a).Cancels; len(got) == 0 || got[0].Run != id {
+			w.Errorf("the node gets the cancels %+v, and the run is %+v", got, w.run(id))
+		}
+	})
+}
+
+func TestFact_Q39_letsNoNodeActForAnotherOwner(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.join("a", "job")
+		given := w.report(w.takes(a, w.add(by("alice")))[0], journal.RunRunning)
+		given.Record.Run.By = "bob"
+		invented := store.Entry{Record: new(*given.Record)}
+		invented.Record.Run.ID = identity.New()
+		w.tells(given)
+		for range 2 {
+			w.tells(&invented)
+			invented.Record.Run.IsOverdue = true
+		}
+		for range 2 {
+			proves := func(owner string, id identity.UUID) bool {
+				return w.queueState.hasRunOf(owner, journal.Lineage("").With(id))
+			}
+			if !proves("alice", given.ID()) || proves("bob", given.ID()) || proves("bob", invented.ID()) {
+				w.Error("the node must act for the owner of the run that the queue has given it, and for no other")
+			}
+			w.newTerm()
+		}
+	})
+}

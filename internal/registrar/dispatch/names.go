@@ -196,7 +196,7 @@ func (s *queueState) proves(name string, p queue.Proof) bool {
 func (s *queueState) hasRunOf(owner string, job journal.Lineage) bool {
 	return slices.ContainsFunc(job.IDs(), func(id identity.UUID) bool {
 		a := s.assigned.of(id)
-		isGiven := a != nil && a.run.Stored && !a.isLost()
+		isGiven := a != nil && a.isProof && !a.isLost()
 		return isGiven && spread.OwnerOf(a.run.By) == owner
 	})
 }

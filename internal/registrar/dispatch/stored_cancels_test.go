@@ -138,7 +138,7 @@ func TestTemplate_W11_withACancelAllowsNoRetry(t *testing.T) {
 		run := w.begins(a, w.add(retries(1, runopt.OnAny)))
 		template := w.queueState.retries.of(run.ID)
 		template.Cancel = &queue.Cancel{ID: identity.New(), Run: run.ID}
-		template.note.Data = queue.Marshal(template)
+		w.entries[template.note.ID].Note.Data = queue.Marshal(template)
 		w.sendsCancel(a)
 		w.ask(w.ends(run, journal.RunFailed))
 		w.is(journal.RunFailed, run.ID)

@@ -75,21 +75,15 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		lostAfter: a.Run.LostAfter, killedAfter: a.Run.KilledAfter, confirmed: req.sent,
 		client:      clientState{gateway: a.Waiting.Gateway, promised: a.Waiting.Unattended},
 		mayMismatch: a.MayMismatch, code: req.Wants[a.Want].Code(), isPrefetched: isPrefetched, mayPrefetch: a.MayPrefetch,
+		waiting: a.Waiting,
 	}
 	// A stored entry may have no limits.
 	if limits := a.Waiting.Limits; limits != nil {
 		taken.timeout = limits.Timeout
 	}
-	stored, err := runs.RequestOf(ctx, c.dispatcher, &a.Waiting)
-	taken.waiting, taken.hasOwnTimeout = a.Waiting, stored.Spec.Timeout != 0
-	taken.awaited = awaitedBy(a, &stored.Spec)
-	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.reserver.actor.ID(), Spec: stored.Spec}
-	if taken.reserver.isForEntities() {
-		s.Actor.Name, taken.entity = a.Run.Actor.Name, cmp.Or(stored.Entity, a.Run.Actor.Name)
-	}
 	c.mu.Lock()
 	// The node is now responsible for the run, and the reservation turns into a starting run.
-	c.held[s.ID] = true
+	c.held[a.Run.ID] = true
 	c.lastStart = time.Now()
 	if !isPrefetched {
 		c.turns++
@@ -98,6 +92,43 @@ func (c *consumer) startAssigned(ctx context.Context, req *request, a *queue.Ass
 		c.countStart(taken)
 	}
 	c.mu.Unlock()
+	if len(a.Waiting.Parts) > 0 {
+		c.startLarge(ctx, taken, a)
+		return noSpan
+	}
+	return c.start(ctx, taken, a)
+}
+
+// startLarge starts a run whose request must be downloaded, after those before it. The exchanges go on meanwhile, because
+// they carry the facts about other runs.
+func (c *consumer) startLarge(ctx context.Context, taken *assignment, a *queue.Assignment) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	earlier, done := c.downloading, make(chan struct{})
+	c.downloading = done
+	c.working.Go(func() {
+		if earlier != nil {
+			<-earlier
+		}
+		c.start(ctx, taken, a).End()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		close(done)
+		if c.downloading == done {
+			c.downloading = nil
+		}
+	})
+}
+
+// start reads the request of the run taken, and has the host admit it.
+func (c *consumer) start(ctx context.Context, taken *assignment, a *queue.Assignment) trace.Span {
+	stored, err := runs.RequestOf(ctx, c.dispatcher, &a.Waiting)
+	taken.hasOwnTimeout = stored.Spec.Timeout != 0
+	taken.awaited = awaitedBy(a, &stored.Spec)
+	s := runs.StartRequest{ID: a.Run.ID, Actor: taken.reserver.actor.ID(), Spec: stored.Spec}
+	if taken.reserver.isForEntities() {
+		s.Actor.Name, taken.entity = a.Run.Actor.Name, cmp.Or(stored.Entity, a.Run.Actor.Name)
+	}
 	// Such a run never fits on this node. If it were returned as busy, it would come back forever.
 	if size := s.Spec.Size(); size > c.maxArgs {
 		err = fmt.Errorf("its arguments have %d bytes, and node %v allows %d (limits.run_memory, limits.owner_memory)", size, a.Run.Node, c.maxArgs)

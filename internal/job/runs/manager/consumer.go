@@ -110,6 +110,7 @@ type consumer struct {
 	lastRoundTrip time.Duration // How long the last exchange has taken.
 	lastStart     time.Time     // When the last run was started.
 	turns         uint64        // How many runs have come for reserved workers.
+	downloading   chan struct{} // Closed when all runs with large requests are admitted or refused; nil if there is none.
 	pending       chan struct{} // Closed when the exchange that may bring runs is over; nil if there is none.
 }
 
@@ -274,7 +275,7 @@ func (c *consumer) applyAnswer(ctx context.Context, req *request, a *queue.Answe
 		c.settleRequest(req, a)
 	})
 	for some := range slices.Chunk(a.Assigned, notesPerWrite) {
-		if c.startsAtOnce(req, some) {
+		if c.now().Sub(req.sent) < queue.AnswerTimeout/2 { // None needs a second confirmation, which would hold up the others.
 			c.startTogether(ctx, req, some)
 			continue
 		}
@@ -296,16 +297,6 @@ func (c *consumer) startTogether(ctx context.Context, req *request, some []queue
 	for _, span := range spans[:len(some)] {
 		span.End()
 	}
-}
-
-// startsAtOnce reports whether these runs need no download and no second confirmation, so that none holds up another.
-func (c *consumer) startsAtOnce(req *request, some []queue.Assignment) bool {
-	for i := range some {
-		if len(some[i].Waiting.Parts) > 0 {
-			return false
-		}
-	}
-	return c.now().Sub(req.sent) < queue.AnswerTimeout/2
 }
 
 // maxLinger is the longest time for which an exchange waits for more to carry.
@@ -385,7 +376,8 @@ func (c *consumer) decrementBusy(p *pool.Pool) {
 // isSettled reports whether the dispatcher has given the node no run that is neither begun nor returned. The manager's
 // lock is held.
 func (c *consumer) isSettled() bool {
-	return c.pending == nil && !c.hasLostAnswer && len(c.returned)+len(c.early)+len(c.expected) == 0
+	isArriving := c.pending != nil || c.downloading != nil
+	return !isArriving && !c.hasLostAnswer && len(c.returned)+len(c.early)+len(c.expected) == 0
 }
 
 // isDone reports whether the node owes the dispatcher nothing: every assigned run has begun or was returned, and all
@@ -395,13 +387,12 @@ func (c *consumer) isDone() bool { return c.isSettled() && len(c.ended)+len(c.ou
 // awaitRequest waits until the pending request for runs, if there is one, is answered and its runs are registered. The
 // manager then knows every run assigned to it so far. c.mu is not held.
 func (c *consumer) awaitRequest(ctx context.Context) {
-	c.mu.Lock()
-	pending := c.pending
-	c.mu.Unlock()
-	if pending != nil {
-		select {
-		case <-pending:
-		case <-ctx.Done():
+	for _, step := range []*chan struct{}{&c.pending, &c.downloading} {
+		c.mu.Lock()
+		done := *step
+		c.mu.Unlock()
+		if done != nil {
+			awaitSignal(ctx, done)
 		}
 	}
 }

@@ -288,7 +288,7 @@ func (s slowStore) Request(ctx context.Context, subject string, data []byte) ([]
 	return queue.Marshal(a), err
 }
 
-func TestNotes_doNotWaitForTheDownloadOfAnotherRun(t *testing.T) {
+func TestNotes_andFactsDoNotWaitForTheDownloadOfAnotherRun(t *testing.T) {
 	t.Parallel()
 	withNotes(t, Limits{}, func(w *world, _ func() *notes.Left) {
 		var begun atomic.Int64
@@ -299,10 +299,11 @@ func TestNotes_doNotWaitForTheDownloadOfAnotherRun(t *testing.T) {
 		queue.ClientOf(w.far.Internal(door.Key{}).Journal()).Bus = slowStore{d}
 		w.offerRuns("alice", 2, "nap")
 		time.Sleep(noteTimeout)
-		if begun.Load() != 1 {
-			w.Errorf("%d runs have begun during the download, want 1", begun.Load())
-		}
-		d.heard()
+		d.change(func() {
+			if begun.Load() != 1 || len(d.ended) != 1 {
+				w.Errorf("during the download, %d runs have begun and %d ends have arrived, want 1 and 1", begun.Load(), len(d.ended))
+			}
+		})
 	})
 }
 

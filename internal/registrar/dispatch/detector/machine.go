@@ -156,6 +156,9 @@ func (m *Machine) SetSilent(nodes []identity.UUID) {
 	m.silent, m.earlier = next, nil
 }
 
+// Hear ends the silence of one node.
+func (m *Machine) Hear(node identity.UUID) { delete(m.silent, node) }
+
 // SilentFor returns how long a node has been silent, and whether it is.
 func (m *Machine) SilentFor(node identity.UUID) (_ time.Duration, isSilent bool) {
 	since, isSilent := m.silent[node]
