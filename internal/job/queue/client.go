@@ -45,7 +45,8 @@ func NoticeSubject(realm string, node identity.UUID) string {
 func prefix(realm string) string { return namespace.Of(cmp.Or(realm, identity.DefaultRealm)) }
 
 var (
-	encoder = must.Get(cbor.EncOptions{Time: cbor.TimeUnixMicro}.EncMode())
+	// An id has the same encoding without its method MarshalBinary, which would allocate.
+	encoder = must.Get(cbor.EncOptions{Time: cbor.TimeUnixMicro, BinaryMarshaler: cbor.BinaryMarshalerNone}.EncMode())
 	decoder = must.Get(cbor.DecOptions{MaxNestedLevels: 16, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
 )
 
