@@ -11,7 +11,7 @@
 //	     stored as assigned to its node, in the commit that has its key, its batch
 //	     and its ancestors. Without a dispatcher, it does not begin.
 //	W2   If its actor refuses such a run, the node returns it. It then leaves no
-//	     record, and its id and key are free, unless it has been canceled.
+//	     record, and its id and key are free, unless a cancel or a repeat has found it.
 //	W3   A repeat of its start gets the run once that has begun, or its node is
 //	     silent. Until then, the run may still be returned, so the repeat waits.
 //	W4   Only the dispatcher writes a run, except in a restore or an import.

@@ -85,7 +85,8 @@ func (s *queueState) answerRepeat(a *queue.Add) (_ queue.Answer, isRepeat bool) 
 		if _, isSilent := s.detector.SilentFor(at.run.Node.UUID); !isSilent {
 			return refusal(queue.Starting, "run %v is just starting", at.run.ID), true
 		}
-		at.isShown = true
+		s.markShown(s.round.runAt(at.run.ID))
+
 	}
 	s.trees.shareEarlier(&a.Record.Run, answer.Run.ID)
 	s.trees.shareWithBatch(&a.Record.Run, answer.Run)

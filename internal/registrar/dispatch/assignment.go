@@ -22,9 +22,7 @@ type assignment struct {
 
 	isProof bool // The queue has given the run to its node, which may therefore act as its owner (Q39).
 
-	// These are for a run that bypasses the queue.
-	isNew   bool // This term has added it.
-	isShown bool // A repeat of its start has got it.
+	isNew bool // The run bypasses the queue, and this term has added it.
 
 	cancel       *queue.Cancel // The node gets it until the run is over.
 	sendCancelAt time.Time     // Until then, the canceller may reach the node itself, and count the run.

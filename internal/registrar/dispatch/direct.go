@@ -60,10 +60,19 @@ func (s *queueState) addAtNode(a *queue.Add) queue.Answer {
 	return queue.Answer{Run: publicRun(e)}
 }
 
+// markShown keeps the run e from being withdrawn, also in a later term.
+func (s *queueState) markShown(e *store.Entry) {
+	if !e.IsShown {
+		shown := revise(e, 0)
+		shown.IsShown = true
+		s.round.write(shown)
+	}
+}
+
 // withdraw frees the id and the key of the run e, which its node has returned. A run that somebody has canceled, or has
 // been given, must stay, and so ends as never begun.
 func (s *queueState) withdraw(a *assignment, e *store.Entry) {
-	if a.cancel == nil && !a.isShown {
+	if a.cancel == nil && !e.IsShown {
 		s.round.write(store.Withdrawal(&e.Record.Run))
 		s.keys.free(e.Record)
 		s.untrack(a.run.ID)

@@ -205,6 +205,7 @@ func TestDirect_W3_ofASilentNodeIsGivenToARepeatAndStays(t *testing.T) {
 		if got := w.add(withKey(1, 1)); got != run.ID {
 			w.Errorf("a repeat gets %v, want %v", got, run.ID)
 		}
+		w.newTerm()
 		w.ask(returns(run))
 		w.is(journal.RunFailed, run.ID)
 	})

@@ -24,6 +24,8 @@ type Entry struct {
 	Restored bool `cbor:"23,keyasint,omitempty"`
 	// Cancel belongs to an open Record that a node has. The dispatcher repeats it until that reports the end.
 	Cancel *queue.Cancel `cbor:"42,keyasint,omitempty"`
+	// IsShown says that a repeat of its start has got the run before its begin, so that it must not be withdrawn.
+	IsShown bool `cbor:"43,keyasint,omitempty"`
 	// Waiting belongs to a Record in the queue, until it begins or ends. No limit removes it.
 	Waiting *queue.Waiting `cbor:"24,keyasint,omitempty"`
 	// SortID belongs to a Record whose id does not tell when it was queued; see [Entry.SortKey].
@@ -153,6 +155,9 @@ func (e *Entry) Version() uint32 {
 		detail++
 	}
 	if e.Cancel != nil && e.Cancel.Kill {
+		detail++
+	}
+	if e.IsShown && r.State == journal.RunQueued {
 		detail++
 	}
 	// Moves rises whenever the run is offered to a node, taken, or taken back. It outranks the stage, because a run
