@@ -8,8 +8,12 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/tandem-actors/tandem/cluster"
+	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/runs"
+	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	tokens "github.com/tandem-actors/tandem/internal/trust/keys"
 )
@@ -18,6 +22,7 @@ type holdInput struct {
 	api.Claim
 	Accept string `header:"Accept" hidden:"true"`
 	Linger bool   `header:"X-Tandem-Linger" doc:"After a cancel, the context lasts until the client disconnects. The canceller waits for that, so the client can first end its requests."`
+	Batch  string `header:"X-Tandem-Batch" doc:"The batch to which the client adds runs. The context gets that id unless other work has it, so that a cancel of the batch ends it."`
 }
 
 // registerHold declares the operation by which a client learns that it should start no more work.
@@ -42,7 +47,11 @@ func (g *Gateway) hold(w http.ResponseWriter, r *http.Request, in *holdInput) er
 	if err != nil {
 		return err
 	}
-	j, err := g.beginReader(r.Context(), n)
+	id, err := g.holdID(r.Context(), n, in.Batch)
+	if err != nil {
+		return err
+	}
+	j, err := g.readers.Begin(outlasting(r.Context()), n, job.Request{ID: id, By: web.Caller(r.Context()), Role: job.Reader})
 	if err != nil {
 		return err
 	}
@@ -75,4 +84,22 @@ func (g *Gateway) hold(w http.ResponseWriter, r *http.Request, in *holdInput) er
 		<-j.Context().Done() // The client disconnects, or the gateway drains.
 	}
 	return nil
+}
+
+// holdID returns the id for the context of a client that adds runs to batch, or zero for a new one. It is never that of
+// a run, which could not begin on this node while its id is in use.
+func (g *Gateway) holdID(ctx context.Context, n *cluster.Node, batch string) (id identity.UUID, err error) {
+	if batch == "" {
+		return id, nil
+	}
+	if id.UnmarshalText([]byte(batch)) != nil {
+		return id, web.Problemf(http.StatusBadRequest, "invalid", "X-Tandem-Batch: %.40q is not a UUID", batch)
+	}
+	ctx, stop := context.WithTimeout(ctx, locateTimeout)
+	defer stop()
+	list, err := runs.Client{Node: n}.List(ctx, journal.RunQuery{ID: id.String(), Limit: 1})
+	if err != nil || len(list.Runs) > 0 || g.readers.FindID(id) != nil {
+		return identity.UUID{}, err
+	}
+	return id, nil
 }

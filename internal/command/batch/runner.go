@@ -118,7 +118,7 @@ func (r *runner) run(ctx context.Context) (cli.Code, error) {
 	stopping, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r.cancel = cancel
-	jobs, release := r.cluster.Group(stopping, r.id)
+	jobs, release := r.cluster.Group(stopping, r.id, r.cfg.Job.Detach)
 	r.loop(jobs, begun)
 	cause := context.Cause(jobs)
 	release()

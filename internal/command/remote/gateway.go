@@ -33,6 +33,8 @@ const (
 	idTimeout = 5 * time.Second
 	// holdPause is how long a group waits before it holds another context, after a gateway has ended one.
 	holdPause = time.Second
+	// holdTimeout is how long the first job of a group waits for the context that the group holds.
+	holdTimeout = 3 * time.Second
 )
 
 // viaGateway is a [Cluster] that the command reaches through a gateway.
@@ -55,18 +57,25 @@ type waveError struct {
 // Unwrap returns why the group was canceled.
 func (e waveError) Unwrap() error { return e.error }
 
-// Group also holds a context at the gateway, so that a cancel of all work of the owner ends the group.
-func (c viaGateway) Group(ctx context.Context, id identity.UUID) (context.Context, func()) {
+// Group also holds a context at the gateway, so that a cancel of all work of the owner, or of the batch, ends the group.
+func (c viaGateway) Group(ctx context.Context, id identity.UUID, isBatch bool) (context.Context, func()) {
+	var batch identity.UUID
+	if isBatch {
+		batch = id
+	}
 	group, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unwatch := context.AfterFunc(ctx, func() { cancel(waveError{context.Cause(ctx), id}) })
 	held, release := context.WithCancel(context.WithoutCancel(ctx))
+	opening, opened := context.WithTimeout(group, holdTimeout)
+	defer opened()
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		// If this fails, the jobs fail in the same way.
 		for again := true; again; again = sleep.For(group, holdPause) == nil {
-			c.hold(held, func(why error) { cancel(waveError{why, id}) })
+			c.hold(held, batch, opened, func(why error) { cancel(waveError{why, id}) })
 		}
 	})
+	<-opening.Done() // A cancel that finds a job must find the group, too.
 	return group, func() {
 		unwatch()
 		cancel(nil)
@@ -77,8 +86,10 @@ func (c viaGateway) Group(ctx context.Context, id identity.UUID) (context.Contex
 
 // hold holds a context at the gateway until it ends, or ctx is done. If somebody cancels the context, hold calls
 // canceled and keeps the connection until ctx is done, because the canceller takes a disconnect for the end of all jobs.
-func (c viaGateway) hold(ctx context.Context, canceled func(why error)) {
-	s, err := c.gw.Hold(ctx)
+// It calls opened when the gateway has answered.
+func (c viaGateway) hold(ctx context.Context, batch identity.UUID, opened func(), canceled func(why error)) {
+	s, err := c.gw.Hold(ctx, batch)
+	opened()
 	if err != nil {
 		return
 	}

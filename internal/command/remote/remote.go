@@ -55,8 +55,8 @@ type Cluster interface {
 	// job's trace and tree. Unless it is a run, it also ends with that job's cancel as its cause.
 	WorkForParent()
 	// Group returns a ctx for many jobs. When ctx is done, they end by one cancel, which has that id. The caller must
-	// call release when they have ended.
-	Group(ctx context.Context, id identity.UUID) (_ context.Context, release func())
+	// call release when they have ended. isBatch says that the jobs are detached runs, and id is that of their batch.
+	Group(ctx context.Context, id identity.UUID, isBatch bool) (_ context.Context, release func())
 
 	// execute gives the job of e to an actor, and waits for its end. If the job is a run, execute only starts it.
 	execute(ctx context.Context, e *execution) error

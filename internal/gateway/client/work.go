@@ -84,9 +84,14 @@ func (c *Client) Open(ctx context.Context, actor string, spec job.Spec, fromWork
 	return c.stream(ctx, r)
 }
 
-// Hold opens a context that does nothing until it is canceled, as by a cancel of all work of its owner.
-func (c *Client) Hold(ctx context.Context) (*Stream, error) {
-	return c.stream(ctx, request{method: http.MethodPost, path: "/v1/contexts", header: http.Header{"X-Tandem-Linger": {"true"}}})
+// Hold opens a context that does nothing until it is canceled, as by a cancel of all work of its owner. If batch
+// is not zero, a cancel of that batch ends it, too.
+func (c *Client) Hold(ctx context.Context, batch identity.UUID) (*Stream, error) {
+	r := request{method: http.MethodPost, path: "/v1/contexts", header: http.Header{"X-Tandem-Linger": {"true"}}}
+	if batch != (identity.UUID{}) {
+		r.header.Set("X-Tandem-Batch", batch.String())
+	}
+	return c.stream(ctx, r)
 }
 
 // Queue adds a run that waits for a worker, and returns it at once. If id is not zero, the run gets it, and the call may
