@@ -2,16 +2,21 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
 
 	"github.com/tandem-actors/tandem/internal/base/actorname"
+	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/meaning"
 	"github.com/tandem-actors/tandem/internal/codec/tagged"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
+	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 	"github.com/tandem-actors/tandem/internal/stored"
 )
@@ -111,4 +116,45 @@ func (in *runInput) describe(owner string, query url.Values, format string) []by
 	}
 	in.mode.AddTo(&text, in.Name, format)
 	return text.Bytes()
+}
+
+// findByStoredCommand answers with the run that has the user's id and the hash of a [stored.Command] for the work, or
+// returns nil. Those hashes are only looked up. Stored with a new run, they would let a request with other options repeat it.
+func (s *start) findByStoredCommand(ctx context.Context) *answer {
+	if in := s.in; in.Key != "" || !in.mode.IsUsersID || !in.mode.Queue {
+		return nil
+	}
+	var hashes queue.RequestHashes
+	for _, hash := range commandOf(&s.work).Hashes() {
+		hashes = append(hashes, hash)
+	}
+	spec := s.work.Spec
+	spec.Request, spec.Aliases = hashes.Split()
+	ctx = s.node.Internal(door.Key{}).As(ctx, s.j.By, s.in.mode.Run)
+	switch run, ok, err := s.starter().Repeated(ctx, s.in.Name, spec); {
+	case ok:
+		return &answer{run: &run, isReplay: true}
+	case err == nil, errors.Is(err, runs.ErrKeyReused), queue.IsRefused(err, queue.IDReused):
+		return nil
+	default: // The request may be a repeat, so its client must not be told to use a new id.
+		return failure(api.ExplainStart(err))
+	}
+}
+
+func commandOf(w *job.Work) stored.Command {
+	c := stored.Command{Actor: w.Actor, Endpoint: w.Endpoint}
+	if p := w.Program; p != nil {
+		c.Env, c.Dir = p.Env, p.Dir
+		for _, arg := range p.Args {
+			c.Args = append(c.Args, string(arg))
+		}
+		return c
+	}
+	if c.Argument = w.Arg; len(w.Arg) > maxCompared {
+		return c
+	}
+	if value, ok := meaning.OfJSON(w.Arg); ok {
+		c.Value = value[:]
+	}
+	return c
 }

@@ -57,6 +57,9 @@ func (s *start) once(request queue.RequestHashes, begin func() (*answer, bool)) 
 	}
 	s.work.HideResults = awaitsUnreadable(grant.Narrow(ctx), &s.work.Spec)
 	a := s.findOrStart(ctx, begin)
+	if a.problem != nil && (a.problem.Code == api.CodeIDReused || a.problem.Code == api.CodeKeyReused) {
+		a = cmp.Or(s.findByStoredCommand(ctx), a)
+	}
 	switch {
 	case a.problem == nil:
 		if err := checkFoundRun(ctx, in, a); err != nil {

@@ -1,9 +1,9 @@
 // Package stored reads the forms in which earlier releases have stored data, so that the rest of the code knows only
 // today's. Nothing writes these forms any more, and what any release has stored must open.
 //
-// This package has the forms of values, files and cron expressions. Package formats judges the runs that have no format,
-// package records upgrades the entries of the history where they are decoded, and package rounds reads the last
-// decisions of release 0.4.
+// This package has the forms of values, files, cron expressions and the hashes of commands. Package formats judges the
+// runs that have no format, package records upgrades the entries of the history where they are decoded, and package
+// rounds reads the last decisions of release 0.4.
 //
 // Some readers do I/O, or need the private parts of their packages. They know their data only by its form:
 //
