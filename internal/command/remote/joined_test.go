@@ -109,3 +109,14 @@ func TestThrough_suggestsTheNameThatWasMeant(t *testing.T) {
 		}
 	}
 }
+
+func TestJoined_printsJSONAsItIs(t *testing.T) {
+	t.Parallel()
+	const text = `{"url":"<a?x=1&y=2>"}`
+	var out strings.Builder
+	job := workJob()
+	job.JSON, job.Stdout = value.JSON(text), &out
+	if _, err := Exec(testkit.Soon(t), Joined(serveJob(t, echo)), job); err != nil || out.String() != text+"\n" {
+		t.Errorf("got %q, %v", &out, err)
+	}
+}

@@ -71,15 +71,7 @@ func (f *Frame) isPlain() bool {
 }
 
 // isPlainJSON reports whether package json would write text as it is, or omit it.
-func isPlainJSON(text []byte) bool {
-	for _, c := range text {
-		switch c {
-		case '<', '>', '&', "\u2028"[0]: // Package json escapes these.
-			return false
-		}
-	}
-	return len(text) == 0 || jsonscan.IsCompact(text)
-}
+func isPlainJSON(text []byte) bool { return len(text) == 0 || jsonscan.IsCompact(text) }
 
 // appendPlain appends the JSON of a plain frame to b, much faster than package json. Type, Context, Instance and Outcome
 // are constants and ids, so they need no escapes.

@@ -146,9 +146,9 @@ func (s *Stream) SendBytes(event any, data []byte) error {
 // large bytes need no chunks and no copy, and the client can read them into one buffer. The event has size bytes. They
 // begin with data, and the caller writes the others to the response.
 func (s *Stream) SendOnly(event any, size int, data []byte) error {
-	line, err := json.Marshal(event)
+	line, err := encodeEvent(event)
 	if err != nil {
-		return fmt.Errorf("encode event: %w", err)
+		return err
 	}
 	s.w.Header().Set("Content-Length", strconv.Itoa(len(line)+1+size))
 	if _, err = s.w.Write(append(line, '\n')); err == nil {
@@ -163,9 +163,9 @@ func (s *Stream) Lines() bool { return s.lines }
 // Send writes one event of the given kind, which may stay in a buffer until Flush. A browser that reconnects
 // resumes after id, which may be empty.
 func (s *Stream) Send(kind, id string, event any) error {
-	data, err := json.Marshal(event)
+	data, err := encodeEvent(event)
 	if err != nil {
-		return fmt.Errorf("encode event: %w", err)
+		return err
 	}
 	if s.lines {
 		_, err = s.out().Write(append(data, '\n'))
@@ -189,9 +189,9 @@ func (s *Stream) Append(kind, id string, encode func([]byte) []byte) error {
 
 // SendWith writes event, an object, with one more member, whose value is JSON already. It makes no copy of that value.
 func (s *Stream) SendWith(kind, id string, event any, name string, value []byte) error {
-	data, err := json.Marshal(event)
+	data, err := encodeEvent(event)
 	if err != nil {
-		return fmt.Errorf("encode event: %w", err)
+		return err
 	}
 	if !jsonscan.IsCompact(value) && (!json.Valid(value) || bytes.ContainsAny(value, "\r\n")) {
 		return fmt.Errorf("encode event: %s is not one line of JSON", name)
@@ -206,6 +206,18 @@ func (s *Stream) SendWith(kind, id string, event any, name string, value []byte)
 		}
 	}
 	return nil
+}
+
+// encodeEvent returns event as JSON without a newline. Commands print the values in it as they arrive, so it does not
+// escape <, > and & as [json.Marshal] would.
+func encodeEvent(event any) ([]byte, error) {
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(event); err != nil {
+		return nil, fmt.Errorf("encode event: %w", err)
+	}
+	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), nil
 }
 
 // eventHead returns the fields that precede the data of a server-sent event.
