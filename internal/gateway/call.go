@@ -115,7 +115,6 @@ func (c *call) mayAnswerWithStream() bool {
 // prepare implements [job.Work].Prepare. It refuses an actor that the client does not expect and a stream that it cannot
 // take, and starts the timeout that counts from the worker.
 func (c *call) prepare(ctx context.Context, a job.Attempt) (_ context.Context, done func(), err error) {
-	c.to.position.Store(nil) // The wait is over.
 	c.kind = a.Kind
 	if err := c.checkInstance(a.Actor.ID()); err != nil {
 		return nil, nil, err
@@ -125,6 +124,9 @@ func (c *call) prepare(ctx context.Context, a job.Attempt) (_ context.Context, d
 		if err := c.to.allowStream(c.in); err != nil {
 			return nil, nil, err
 		}
+	}
+	if err := c.to.assigned(a.Actor.ID().Node.Name); err != nil {
+		return nil, nil, err
 	}
 	ctx, streaming, done := c.fromWorker.apply(ctx, c.streaming)
 	if isStream {

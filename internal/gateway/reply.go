@@ -36,6 +36,7 @@ type reply struct {
 	startDelay time.Duration
 
 	isCall     bool // the run that the client reads ends with the request
+	tellsSteps bool // see [api.PreferSteps]
 	mayBeShort bool // the first frame may stay in the buffer for shortProgram
 
 	isRaw  bool // the client gets the bytes of a stream without frames
@@ -106,6 +107,19 @@ const shortWait = 50 * time.Millisecond
 func (r *reply) waits(w work.Waiting) {
 	r.position.Store(&Waiting{Ahead: w.Ahead, Busy: w.Busy, Workers: w.Workers})
 	r.pulse.Within(shortWait)
+}
+
+// assigned ends the wait for a worker, and tells a client that has asked for it the node which gets the work. A function
+// has no other sign of its begin.
+func (r *reply) assigned(node string) error {
+	r.position.Store(nil)
+	if !r.tellsSteps || r.pulse == nil {
+		return nil
+	}
+	return r.exclusively(func() error {
+		r.tellInstance()
+		return r.timed(func() error { return r.send(Frame{Type: frameHeartbeat, Context: r.j.ID.String(), Node: node}) })
+	})
 }
 
 // startHeartbeats sends heartbeats until stopHeartbeats is called, if the client accepts a stream. They continue while

@@ -17,6 +17,7 @@ import (
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/codec/value"
+	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/gateway/upload"
 	"github.com/tandem-actors/tandem/internal/job"
 	"github.com/tandem-actors/tandem/internal/job/queue"
@@ -157,6 +158,8 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 	if preferred {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(timeout.Seconds())))
 	}
+	_, wantsSteps := web.Preference(r.Header.Values(web.HeaderPrefer), api.PreferSteps)
+	to.tellsSteps = wantsSteps && to.kind == web.Frames && to.upload == nil && to.input == nil
 	c.work = in.work(body.Data, timeout)
 	c.work.Format = formatOf(r.Header)
 	if to.upload != nil { // The body has only the start of the argument.

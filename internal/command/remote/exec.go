@@ -217,6 +217,12 @@ func (e *execution) note(line string) {
 // begin records that a worker has the job.
 func (e *execution) begin() {
 	e.hasBegun = true
+	e.assign(e.Node)
+}
+
+// assign records that the job was sent to a worker on node, which may still refuse it.
+func (e *execution) assign(node string) {
+	e.Node = node
 	if e.OnBegin != nil {
 		e.OnBegin()
 	}

@@ -350,6 +350,11 @@ func (c viaGateway) read(ctx context.Context, e *execution, s *client.Stream, st
 		}
 		switch f.Type {
 		case "heartbeat":
+			if f.Waiting == nil {
+				stopTimers()
+				e.assign(f.Node)
+				continue
+			}
 			position := work.Waiting{Ahead: f.Waiting.Ahead, Busy: f.Waiting.Busy, Workers: f.Waiting.Workers}
 			if e.OnWait != nil {
 				e.OnWait(position)

@@ -120,3 +120,20 @@ func TestJoined_printsJSONAsItIs(t *testing.T) {
 		t.Errorf("got %q, %v", &out, err)
 	}
 }
+
+func TestJoined_tellsTheBeginAndTheNodeOfAFunction(t *testing.T) {
+	t.Parallel()
+	for _, failure := range []error{nil, errors.New("it is broken")} {
+		ctx := testkit.Soon(t)
+		begun, begin := context.WithCancel(ctx)
+		n := serveJob(t, func(context.Context, any) (any, error) {
+			<-begun.Done()
+			return nil, failure
+		})
+		job := workJob()
+		job.InBatch, job.OnBegin = true, begin
+		if got, err := Exec(ctx, Joined(n), job); (err == nil) != (failure == nil) || ctx.Err() != nil || got.Node != "far" {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	}
+}

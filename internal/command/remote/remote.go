@@ -122,8 +122,8 @@ type Job struct {
 	Note func(line string)
 	// OnOutage gets the lines about a run that cannot be reached. It must not block. If it is nil, Stderr gets them.
 	OnOutage func(line string)
-	// OnWait is called if the job has to wait for a worker, and OnBegin when it is known to have one. They run on the
-	// goroutine of [Exec], and may be nil.
+	// OnWait is called if the job has to wait for a worker, and OnBegin when it gets one. They run on the goroutine
+	// of [Exec], may be called more than once, and may be nil.
 	OnWait  func(work.Waiting)
 	OnBegin func()
 	// OnRun is called in the same way when the job has become a run, which may be queued.

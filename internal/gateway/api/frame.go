@@ -3,11 +3,16 @@ package api
 import (
 	"encoding/json"
 	"strconv"
+	"strings"
 
 	"github.com/tandem-actors/tandem/internal/base/jsonscan"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
+
+// PreferSteps, in the header Prefer, asks for a heartbeat as soon as a call waits, and when it is sent to an actor. It is a
+// preference, because a gateway refuses a header of Tandem's that it does not know.
+const PreferSteps = "steps"
 
 // A Frame is one message of a stream.
 type Frame struct {
@@ -25,6 +30,7 @@ type Frame struct {
 	Run      *journal.Run      `json:"run,omitempty" doc:"The state of a run, in the first and the last frame, and in retry."`
 	Progress *journal.Progress `json:"progress,omitempty" doc:"In a heartbeat that comes when the job of a run has reported its progress."`
 	Waiting  *Waiting          `json:"waiting,omitempty" doc:"In a heartbeat that comes when the work has waited 50 ms for a worker, or earlier."`
+	Node     string            `json:"node,omitempty" doc:"Only with Prefer: steps, in a heartbeat that comes when the work is sent to an actor: the name of its node. The actor may still refuse the work."`
 	Exit     *Exit             `json:"exit,omitempty" doc:"In the last frame of a program that has ended by itself."`
 	Link     string            `json:"link,omitempty" doc:"In the last frame of a program whose exit status is not 0: its page in the dashboard, if the address of that is known."`
 	Size     *int              `json:"size,omitempty" doc:"Only in application/vnd.tandem.frames: so many raw bytes follow the newline of this frame. They are its value, or in the last frame its result."`
@@ -62,7 +68,7 @@ func (f Frame) Send(out *web.Stream, id string) error {
 // isPlain reports whether appendPlain can encode f. That holds for most values, and for the end of a successful call.
 func (f *Frame) isPlain() bool {
 	hasOutput := len(f.Bytes) > 0 || f.Dropped != 0 || f.Log
-	hasStatus := f.Run != nil || f.Waiting != nil || f.Progress != nil
+	hasStatus := f.Run != nil || f.Waiting != nil || f.Progress != nil || !isPlainText(f.Node)
 	hasEndDetails := f.Problem != nil || f.Exit != nil || f.Link != ""
 	if hasOutput || hasStatus || hasEndDetails {
 		return false
@@ -72,6 +78,11 @@ func (f *Frame) isPlain() bool {
 
 // isPlainJSON reports whether package json would write text as it is, or omit it.
 func isPlainJSON(text []byte) bool { return len(text) == 0 || jsonscan.IsCompact(text) }
+
+// isPlainText reports whether text certainly needs no escapes in a string of JSON.
+func isPlainText(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' })
+}
 
 // appendPlain appends the JSON of a plain frame to b, much faster than package json. Type, Context, Instance and Outcome
 // are constants and ids, so they need no escapes.
@@ -85,6 +96,7 @@ func (f *Frame) appendPlain(b []byte) []byte {
 	b = appendMember(b, `,"value":`, f.Value, "")
 	b = appendMember(b, `,"outcome":"`, f.Outcome, `"`)
 	b = appendMember(b, `,"result":`, f.Result, "")
+	b = appendMember(b, `,"node":"`, f.Node, `"`)
 	return append(b, '}')
 }
 

@@ -37,6 +37,7 @@ type Frame struct {
 	Seq      uint64
 	Dropped  uint64
 	Log      bool
+	Node     string
 	Value    json.RawMessage
 	Result   json.RawMessage
 	Problem  *web.Problem
@@ -50,7 +51,7 @@ type Frame struct {
 
 // isKeepAlive reports whether f only shows that the connection works.
 func (f *Frame) isKeepAlive() bool {
-	hasNews := f.Waiting != nil || f.Progress != nil || f.Seq > 0
+	hasNews := f.Waiting != nil || f.Progress != nil || f.Seq > 0 || f.Node != ""
 	return f.Type == "heartbeat" && !hasNews
 }
 

@@ -78,6 +78,9 @@ func (c *Client) Open(ctx context.Context, actor string, spec job.Spec, fromWork
 	if ctx.Value(logsKey{}) != nil {
 		r.header.Set("X-Tandem-Logs", "true")
 	}
+	if spec.Unattended == 0 { // The state of a run tells its node and its begin.
+		r.header.Set(web.HeaderPrefer, api.PreferSteps)
+	}
 	if fromWorker {
 		r.header.Set("X-Tandem-Timeout-From", "worker")
 	}
