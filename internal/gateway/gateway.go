@@ -159,6 +159,7 @@ type Gateway struct {
 	jobs    job.Table
 	readers job.Table // requests that read or await runs
 	parents parent.Watcher
+	series  seriesTable
 	origins *grant.Checker
 	awaited runs.MemberCache
 	keys    keyTable

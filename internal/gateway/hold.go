@@ -12,6 +12,7 @@ import (
 	"github.com/tandem-actors/tandem/internal/base/door"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
 	"github.com/tandem-actors/tandem/internal/job"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/journal"
 	"github.com/tandem-actors/tandem/internal/serve/web"
@@ -23,6 +24,7 @@ type holdInput struct {
 	Accept string `header:"Accept" hidden:"true"`
 	Linger bool   `header:"X-Tandem-Linger" doc:"After a cancel, the context lasts until the client disconnects. The canceller waits for that, so the client can first end its requests."`
 	Batch  string `header:"X-Tandem-Batch" doc:"The batch to which the client adds runs. The context gets that id unless other work has it, so that a cancel of the batch ends it."`
+	Job    string `header:"X-Tandem-Parent" doc:"The job that sends the request, as JOB_ID@NODE. Without X-Tandem-Batch, the context ends if that job is canceled or fails."`
 }
 
 // registerHold declares the operation by which a client learns that it should start no more work.
@@ -66,6 +68,8 @@ func (g *Gateway) hold(w http.ResponseWriter, r *http.Request, in *holdInput) er
 		return err
 	}
 	defer release()
+	request, untie := g.tieHold(request, r, n, in)
+	defer untie()
 	w.Header().Set(headerContext, j.ID.String())
 	if to.kind == "" {
 		to.kind = web.Lines
@@ -84,6 +88,22 @@ func (g *Gateway) hold(w http.ResponseWriter, r *http.Request, in *holdInput) er
 		<-j.Context().Done() // The client disconnects, or the gateway drains.
 	}
 	return nil
+}
+
+// tieHold returns a ctx that also ends with the job that has sent r, unless that adds runs to a batch, which outlast it.
+// Until untie is called, the requests of its series share the watch.
+func (g *Gateway) tieHold(ctx context.Context, r *http.Request, n *cluster.Node, in *holdInput) (_ context.Context, untie func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	s := new(series)
+	if sender, ok := parent.Of(ctx); ok && in.Batch == "" {
+		s.tie = g.parents.Tie(ctx, n, sender, cancel)
+	}
+	remove := g.series.add(r, s)
+	return ctx, func() {
+		remove()
+		s.tie.Close()
+		cancel(nil)
+	}
 }
 
 // holdID returns the id for the context of a client that adds runs to batch, or zero for a new one. It is never that of

@@ -49,11 +49,11 @@ func (g *Gateway) lineageOf(ctx context.Context, n *cluster.Node, isQueued bool)
 		return granted.Lineage, nil
 	}
 	if isQueued {
-		return g.parents.Lineage(ctx, n, sender, web.Caller(ctx))
+		return g.findLineage(ctx, n, sender)
 	}
 	ctx, stop := context.WithTimeout(ctx, lineageTimeout)
 	defer stop()
-	lineage, _ := g.parents.Lineage(ctx, n, sender, web.Caller(ctx)) // Such work needs no registrar.
+	lineage, _ := g.findLineage(ctx, n, sender) // Such work needs no registrar.
 	return lineage, nil
 }
 

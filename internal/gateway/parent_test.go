@@ -159,3 +159,20 @@ func TestParent(t *testing.T) {
 		w.expect(400, "whole id", "POST /v1/actors/math/double", "2", as("bob"), headerParent+": 12345678@far")
 	})
 }
+
+func TestSeries_asksForTheLineageOnce(t *testing.T) {
+	slow(t)
+	w := newRegistered(t, Config{Tokens: people(t)})
+	m := w.serveMiddle()()
+	const inSeries = "Prefer: respond-async, series=x"
+	w.open(pathContexts, "", as("alice"), m.header, inSeries).next()
+	ancestor := func() identity.UUID {
+		return w.state(202, "POST /v1/actors/math/double", "1", as("alice"), m.header, inSeries).Parent
+	}
+	first := ancestor()
+	close(m.end) // Its node then forgets it.
+	testkit.Receive(t, "the end of the job", m.ctx.Done())
+	if second := ancestor(); first.String() != m.request || second != first {
+		t.Errorf("the runs have the parents %v and %v, want %v", first, second, m.request)
+	}
+}

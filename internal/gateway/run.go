@@ -38,7 +38,7 @@ const runHint = "a run keeps its argument as JSON, with bytes in base64, so it t
 // serveJob answers a request that runs a job. If the job has started a run, which may outlive the request, the answer
 // describes or follows that run.
 func (g *Gateway) serveJob(w http.ResponseWriter, r *http.Request, in *runInput) error {
-	s, err := g.beginStart(r.Context(), in, r.RemoteAddr)
+	s, err := g.beginStart(g.series.contextOf(r), in, r.RemoteAddr)
 	if err != nil {
 		return refusal(err).problem
 	}

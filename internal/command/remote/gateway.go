@@ -57,12 +57,14 @@ type waveError struct {
 // Unwrap returns why the group was canceled.
 func (e waveError) Unwrap() error { return e.error }
 
-// Group also holds a context at the gateway, so that a cancel of all work of the owner, or of the batch, ends the group.
+// Group also holds a context at the gateway, so that it ends with a cancel of all work of the owner, and with one of the
+// batch, or else of the job of this process.
 func (c viaGateway) Group(ctx context.Context, id identity.UUID, isBatch bool) (context.Context, func()) {
 	var batch identity.UUID
 	if isBatch {
 		batch = id
 	}
+	ctx = client.InSeries(ctx, id)
 	group, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unwatch := context.AfterFunc(ctx, func() { cancel(waveError{context.Cause(ctx), id}) })
 	held, release := context.WithCancel(context.WithoutCancel(ctx))

@@ -2,14 +2,19 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tandem-actors/tandem/cluster"
 	"github.com/tandem-actors/tandem/identity"
 	"github.com/tandem-actors/tandem/internal/base/must"
 	"github.com/tandem-actors/tandem/internal/gateway/api"
+	"github.com/tandem-actors/tandem/internal/gateway/client"
+	"github.com/tandem-actors/tandem/internal/job/parent"
 	"github.com/tandem-actors/tandem/internal/job/runs"
 	"github.com/tandem-actors/tandem/internal/job/runs/manager"
 	"github.com/tandem-actors/tandem/internal/registrar/registrartest"
@@ -66,5 +71,55 @@ func TestHold_doesNotTakeTheIDOfARun(t *testing.T) {
 	defer s.Close()
 	if s.ID == run.String() {
 		t.Error("the context has the id of the run")
+	}
+}
+
+// beginParent starts a job on n, and returns its name and the function that cancels it. It does not end before the test.
+func beginParent(t *testing.T, ann, n *cluster.Node) (_ client.Parent, cancel func()) {
+	t.Helper()
+	jobs, ids := must.Get(parent.Provide(n)), make(chan identity.UUID, 1)
+	endpoint := cluster.Func[int, int]("run")
+	must.Get(n.Spawn(testkit.Soon(t), "parent", endpoint.Serve(func(ctx context.Context, _ int) (int, error) {
+		state, _ := cluster.Current(ctx)
+		jobs.Add(ctx, state.Context)
+		defer jobs.Remove(state.Context, nil)
+		ids <- state.Context
+		<-t.Context().Done()
+		return 0, nil
+	})))
+	ctx, stop := context.WithCancelCause(t.Context())
+	p := must.Get(ann.Find(testkit.Soon(t), "parent"))
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	wg.Go(func() { _, _ = endpoint.Call(ctx, p, 0) })
+	return client.Parent{Job: testkit.Receive(t, "the parent", ids).String() + "@far"}, func() { stop(errors.New("enough")) }
+}
+
+func TestGroup_endsWithTheJobOfItsCommand(t *testing.T) {
+	t.Parallel()
+	var calls atomic.Int32
+	ann, far := serveRuns(t, func(context.Context, any) (any, error) { return calls.Add(1), nil })
+	ctx, c := testkit.Soon(t), Joined(ann).(viaGateway)
+	sender, cancel := beginParent(t, ann, far)
+	c.gw.WorkFor(sender)
+	group, release := c.Group(ctx, identity.New(), false)
+	defer release()
+	batch, releaseBatch := c.Group(ctx, identity.New(), true)
+	defer releaseBatch()
+	must.Get(Exec(group, c, workJob()))
+	cancel()
+	testkit.Receive(t, "the end of the group", group.Done())
+	if cause := context.Cause(group); !strings.Contains(cause.Error(), "enough") {
+		t.Errorf("the group has ended with %v", cause)
+	}
+	// This job has crossed the cancel. With a watch of its own, it would count as cleanup.
+	if _, err := Exec(context.WithoutCancel(group), c, workJob()); err == nil || calls.Load() != 1 {
+		t.Errorf("a late job gets %v, after %d calls", err, calls.Load())
+	}
+	if _, err := Exec(ctx, c, workJob()); err != nil {
+		t.Errorf("the cleanup of the job gets %v", err)
+	}
+	if _, err := Exec(batch, c, queuedJob()); err != nil {
+		t.Errorf("a detached run gets %v", err)
 	}
 }

@@ -14,6 +14,10 @@ import (
 // preference, because a gateway refuses a header of Tandem's that it does not know.
 const PreferSteps = "steps"
 
+// PreferSeries, in the header Prefer, has a text that a job sends with a context that it holds, and with each request for
+// work under that context. Once the job is canceled, no such work begins.
+const PreferSeries = "series"
+
 // A Frame is one message of a stream.
 type Frame struct {
 	Type     string            `json:"type" enum:"started,value,heartbeat,end,stdout,stderr,gap,files,retry" doc:"started: the endpoint runs, and value is its first one. value: one more. heartbeat: nothing happened for a while; SSE has a comment instead, unless the frame has the member waiting or progress. end: the last frame. A stream without it was cut. stdout, stderr: value is text from a program, or from a function if the client has asked for its logs. gap: frames of a run, up to seq, are no longer kept. files: bytes is a part of the tar archive with what a program was asked to fetch. retry: an attempt has failed or snoozed, and the run goes on. Skip frames of other types."`

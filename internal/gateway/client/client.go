@@ -324,6 +324,9 @@ func (c *Client) sendTo(ctx context.Context, base string, r request) (*http.Resp
 	if c.claim != "" {
 		req.Header.Set(web.HeaderAs, c.claim)
 	}
+	if series, ok := ctx.Value(seriesKey{}).(string); ok && req.Header.Get("X-Tandem-Parent") != "" {
+		req.Header.Add(web.HeaderPrefer, series)
+	}
 	req.Header.Set(api.HeaderClient, release.Version)
 	req.Header.Set(api.HeaderReads, tagged.FormatTags) // Commands show them to people. Programs replace this header.
 	more, _ := ctx.Value(headerKey{}).(http.Header)

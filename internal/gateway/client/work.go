@@ -62,6 +62,14 @@ func (c *Client) callHeader(ctx context.Context) http.Header {
 	return http.Header{"X-Tandem-Calling-Job": {c.parent.Job}}
 }
 
+// seriesKey is the context key of [InSeries].
+type seriesKey struct{}
+
+// InSeries returns a ctx for [Client.Hold] and for all work under that context; see [api.PreferSeries].
+func InSeries(ctx context.Context, id identity.UUID) context.Context {
+	return context.WithValue(ctx, seriesKey{}, api.PreferSeries+"="+id.String())
+}
+
 // logsKey is the context key of [WithLogs].
 type logsKey struct{}
 
@@ -88,11 +96,14 @@ func (c *Client) Open(ctx context.Context, actor string, spec job.Spec, fromWork
 }
 
 // Hold opens a context that does nothing until it is canceled, as by a cancel of all work of its owner. If batch
-// is not zero, a cancel of that batch ends it, too.
+// is not zero, a cancel of that batch ends it, too, and otherwise that of the client's [Parent].
 func (c *Client) Hold(ctx context.Context, batch identity.UUID) (*Stream, error) {
 	r := request{method: http.MethodPost, path: "/v1/contexts", header: http.Header{"X-Tandem-Linger": {"true"}}}
 	if batch != (identity.UUID{}) {
 		r.header.Set("X-Tandem-Batch", batch.String())
+	}
+	if c.parent.Job != "" {
+		r.header.Set("X-Tandem-Parent", c.parent.Job)
 	}
 	return c.stream(ctx, r)
 }

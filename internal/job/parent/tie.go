@@ -69,6 +69,7 @@ type Tie struct {
 	ask   func()             // Closes asked.
 	asked chan struct{}      // Closed when the request wants to know now whether its parent is canceled.
 	begun func()             // Lets the request begin.
+	ready chan struct{}      // Closed by begun. A tie that follows no other does not change its owner after that.
 	done  chan struct{}      // Closed when the watch has ended. Until then, the fields below belong to its goroutine.
 
 	owner  string
@@ -85,14 +86,17 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 	// once.
 	begun, asked := make(chan struct{}), make(chan struct{})
 	t := &Tie{
-		stop: stop, asked: asked, done: make(chan struct{}),
+		stop: stop, asked: asked, ready: begun, done: make(chan struct{}),
 		ask: sync.OnceFunc(func() { close(asked) }), begun: sync.OnceFunc(func() { close(begun) }),
 	}
 	t.wg.Go(func() {
 		defer close(t.done)
 		defer t.begun()
 		// This blocks until the watch ends, and sets t.cancel if the job was canceled or failed.
-		w.watch(watching, n, job, t)
+		if lead := leadOf(ctx); !t.follow(watching, lead) {
+			w.watch(watching, n, job, t)
+			t.inherit(lead) // The job may have ended since.
+		}
 		if t.cancel != nil && ctx.Err() == nil {
 			recordCancel(ctx, n, t.cancel, t.owner)
 			cancel(t.cancel)
@@ -105,6 +109,53 @@ func (w *Watcher) Tie(ctx context.Context, n *cluster.Node, job Job, cancel func
 	case <-time.After(tieTimeout):
 	}
 	return t
+}
+
+// leadKey is the context key of [Following].
+type leadKey struct{}
+
+// Following returns a ctx whose requests use the watch of lead while that lasts, in place of one each. lead must be a tie
+// to their parent, or nil.
+func Following(ctx context.Context, lead *Tie) context.Context {
+	return context.WithValue(ctx, leadKey{}, lead)
+}
+
+func leadOf(ctx context.Context) *Tie {
+	lead, _ := ctx.Value(leadKey{}).(*Tie)
+	return lead
+}
+
+// follow waits for the cancel that lead gets, or until ctx is done. It reports false if t needs a watch of its own: lead
+// is nil or has ended without a cancel, or t must ask the job's node, which would end the watch for all.
+func (t *Tie) follow(ctx context.Context, lead *Tie) (isSettled bool) {
+	if lead == nil || !isClosed(lead.ready) || isClosed(lead.done) {
+		return t.inherit(lead)
+	}
+	t.owner = lead.owner
+	t.begun()
+	select {
+	case <-lead.done:
+	case <-t.asked:
+	case <-ctx.Done():
+	}
+	return t.inherit(lead) || ctx.Err() != nil
+}
+
+// inherit gives t the cancel of lead, if that has one and t has none. It reports whether t has one then.
+func (t *Tie) inherit(lead *Tie) bool {
+	if t.cancel == nil && lead != nil && isClosed(lead.done) && lead.cancel != nil {
+		t.owner, t.cancel = lead.owner, lead.cancel
+	}
+	return t.cancel != nil
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // watch waits until job ends or is canceled, and stores the cause of a cancel or failure in t. It first tries the
