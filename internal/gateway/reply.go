@@ -106,6 +106,10 @@ const shortWait = 50 * time.Millisecond
 // block.
 func (r *reply) waits(w work.Waiting) {
 	r.position.Store(&Waiting{Ahead: w.Ahead, Busy: w.Busy, Workers: w.Workers})
+	if r.tellsSteps { // Without the id, the client could not cancel this work before the work whose worker it would get.
+		r.pulse.Within(0)
+		return
+	}
 	r.pulse.Within(shortWait)
 }
 

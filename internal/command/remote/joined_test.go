@@ -137,3 +137,19 @@ func TestJoined_tellsTheBeginAndTheNodeOfAFunction(t *testing.T) {
 		}
 	}
 }
+
+func TestThrough_asksForTheIDOfItsWorkEarly(t *testing.T) {
+	t.Parallel()
+	headers := make(chan http.Header, 2)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		headers <- r.Header
+		http.NotFound(w, r)
+	}))
+	defer server.Close()
+	gw := must.Get(client.New(server.URL, ""))
+	defer gw.Close()
+	_, _ = Exec(testkit.Soon(t), Through(gw), workJob())
+	if h := testkit.Receive(t, "the request", headers); h.Get("X-Tandem-Early-Id") != "true" || h.Get("Prefer") != api.PreferSteps {
+		t.Errorf("the request has %v", h)
+	}
+}

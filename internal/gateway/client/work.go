@@ -80,6 +80,7 @@ func WithLogs(ctx context.Context) context.Context { return context.WithValue(ct
 // the wait for a worker does not count for spec.Timeout.
 func (c *Client) Open(ctx context.Context, actor string, spec job.Spec, fromWorker bool) (*Stream, error) {
 	r := c.work(actor, spec)
+	r.header.Set("X-Tandem-Early-Id", "true") // A cancel needs the id.
 	if spec.Timeout == 0 {
 		r.header.Set("X-Tandem-No-Timeout", "true")
 	}
