@@ -5,7 +5,6 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -67,15 +66,19 @@ const (
 	noTimeLimit = 100 * 365 * 24 * time.Hour
 )
 
-// ForCommand returns the gateway of a command that has joined the cluster as the node n. The command holds the keys of the
-// cluster, so its requests have every right, and act as n itself. Only their own ctx limits them.
-func ForCommand(n *cluster.Node) *Local {
+// ForCommand returns the gateway of a command that joins the cluster as a node; see [Local.Use]. The command holds the keys
+// of the cluster, so its requests have every right, and act as that node itself. Only their own ctx limits them.
+func ForCommand() *Local {
 	return &Local{isCommand: true, guard: &web.Guard{Where: "node", Insecure: true}, gateway: sync.OnceValue(func() *Gateway {
-		g := newGateway(Config{MaxContexts: math.MaxInt32, MaxKeys: math.MaxInt32, MaxBody: noSizeLimit, MaxMemory: noSizeLimit, MaxWait: noTimeLimit})
-		g.node.Store(n)
-		return g
+		return newGateway(Config{MaxContexts: math.MaxInt32, MaxKeys: math.MaxInt32, MaxBody: noSizeLimit, MaxMemory: noSizeLimit, MaxWait: noTimeLimit})
 	})}
 }
+
+// Use gives the gateway of a command its node. It must precede the first request.
+func (l *Local) Use(n *cluster.Node) { l.gateway().node.Store(n) }
+
+// Prepare builds the routes below /v1/resource, so that the first request need not. It needs no node.
+func (l *Local) Prepare(resource string) { l.handlerFor(resource) }
 
 // ownNodeKey marks the context of a request whose client is the node of the gateway.
 type ownNodeKey struct{}
@@ -118,36 +121,18 @@ func (l *Local) handlerFor(resource string) http.Handler {
 
 func (l *Local) newHandler(resource string) http.Handler {
 	g, mux := l.gateway(), http.NewServeMux()
-	routes := openapi.New(mux, viewer.Filter, api.Title, g.cfg.Version, "")
 	mux.HandleFunc("/", web.NotFound(mux))
 	if !l.isCommand {
-		g.register(routes)
+		g.register(openapi.New(mux, viewer.Filter, api.Title, g.cfg.Version, ""))
 		mux.Handle("GET "+attempt.AfterPath, handler(g.serveAfter))
 		return l.guard.Protect(web.Traced(mux), g.cfg.Logger)
 	}
 	// The command has checked its flags against limits of its own, and reports mistakes in terms of those flags.
-	doc := routes.OpenAPI()
-	doc.OnAddOperation = append(doc.OnAddOperation, func(_ *huma.OpenAPI, op *huma.Operation) {
-		op.SkipValidateParams, op.SkipValidateBody = true, true
-	})
-	doc.Components.Schemas = noSchemas{doc.Components.Schemas}
-	g.registerResource(routes, resource)
+	g.registerResource(openapi.Undescribed(mux, viewer.Filter), resource)
 	asNode := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		serveAnyName(mux, w, r.WithContext(web.For(r.Context(), g.node.Load().ID().Name)))
 	})
 	return l.guard.Protect(web.Traced(withParent(asNode)), g.cfg.Logger)
-}
-
-// noSchemas describes no struct. Nothing reads or checks the schemas of a command's gateway, and building them would slow
-// down each short command.
-type noSchemas struct{ huma.Registry }
-
-// Schema implements [huma.Registry].
-func (r noSchemas) Schema(t reflect.Type, allowRef bool, hint string) *huma.Schema {
-	if t.Kind() == reflect.Struct || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
-		return &huma.Schema{Type: huma.TypeObject}
-	}
-	return r.Registry.Schema(t, allowRef, hint)
 }
 
 // registerResource declares the operations that commands use below /v1/resource. For an unlisted one, it declares all.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -40,6 +41,8 @@ type connection struct {
 
 	isExpected bool                // A gateway that does not answer is taken to be away, even if it has never answered.
 	findLinks  func() weblink.Base // See [connection.links].
+
+	firstJob *remote.Job // What the command will run first, if that is known.
 }
 
 // addConnection gives cmd these flags, adds their rule to its help, and completes its arguments.
@@ -93,6 +96,15 @@ func (c *connection) client() (*client.Client, error) {
 	return gw, c.bearer.Equip(gw)
 }
 
+// prepare does what needs no cluster, while the command waits for the answers to its join.
+func (c *connection) prepare(joining remote.Joining) {
+	// With its gateway, even the shortest command would fill the smallest heap, and take a fifth longer for a collection.
+	memlimit.AllowHeadroom()
+	if c.firstJob != nil {
+		joining.Prepare(c.firstJob)
+	}
+}
+
 // withCluster connects to the cluster, calls f, and leaves again. service names the command in telemetry.
 func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx context.Context, to remote.Cluster) error) error {
 	usesGateway, err := c.usesGateway(cmd)
@@ -103,14 +115,16 @@ func (c *connection) withCluster(cmd *cobra.Command, service string, f func(ctx 
 		return err
 	}
 	if !usesGateway {
-		// With its gateway, even the shortest command would fill the smallest heap, and take a fifth longer for a collection.
-		memlimit.AllowHeadroom()
+		joining := remote.NewJoining()
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { c.prepare(joining) })
 		return c.withNode(cmd, service, func(ctx context.Context, n *cluster.Node) error {
 			registrars := queue.ClientOf(n.Internal(door.Key{}).Journal())
 			finder := weblink.Watch(registrars.Bus, registrars.Realm)
 			defer finder.Close()
 			c.findLinks = func() weblink.Base { return finder.Address().Base }
-			return f(remote.WithTrace(ctx), remote.Joined(n))
+			return f(remote.WithTrace(ctx), joining.Joined(n))
 		})
 	}
 	gw, err := c.client()

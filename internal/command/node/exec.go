@@ -234,6 +234,7 @@ func (e *execution) run(cmd *cobra.Command, _ []string) error {
 			done <- err
 			return
 		}
+		e.firstJob = new(job)
 		done <- e.withCluster(cmd, "node-exec", func(ctx context.Context, to remote.Cluster) (err error) {
 			to.WorkForParent()
 			result, link, err = e.execLinked(ctx, to, job)

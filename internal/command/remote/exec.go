@@ -121,7 +121,10 @@ func (e *execution) because(cause error) error {
 	return cause
 }
 
-// work describes the job. Without an argument or input for an endpoint, it asks for a program first.
+// wantsProgram reports whether j asks for a program first, because it has no argument or input for an endpoint.
+func (j *Job) wantsProgram() bool { return j.Program || j.JSON == nil && j.Stdin == nil }
+
+// work describes the job.
 func (e *execution) work() job.Work {
 	w := job.Work{Actor: e.Actor, Spec: job.Spec{
 		Endpoint: e.Endpoint, Format: tagged.FormatPlain, Avoid: e.placement.avoid(), Options: e.Options,
@@ -130,7 +133,7 @@ func (e *execution) work() job.Work {
 	if e.Logs {
 		w.Logs = e.writeLog
 	}
-	if !e.Program && (e.JSON != nil || e.Stdin != nil) {
+	if !e.wantsProgram() {
 		w.Arg = e.JSON
 		w.NoInput = isEmptyInput(e.Stdin)
 		return w

@@ -55,6 +55,8 @@ const LargeValue = 32 << 10
 // because encoding it with the frame would copy it.
 func (f Frame) Send(out *web.Stream, id string) error {
 	switch v, result := f.Value, f.Result; {
+	case f.Size != nil && f.isPlain():
+		return out.AppendBytes(f.appendPlain, f.Raw)
 	case f.Size != nil:
 		return out.SendBytes(f, f.Raw)
 	case len(v) >= LargeValue:
@@ -69,11 +71,11 @@ func (f Frame) Send(out *web.Stream, id string) error {
 	return out.Send(f.Type, id, f)
 }
 
-// isPlain reports whether appendPlain can encode f. That holds for most values, and for the end of a successful call.
+// isPlain reports whether appendPlain can encode f. That holds for most values, and for the end of a successful call or program.
 func (f *Frame) isPlain() bool {
 	hasOutput := len(f.Bytes) > 0 || f.Dropped != 0 || f.Log
 	hasStatus := f.Run != nil || f.Waiting != nil || f.Progress != nil || !isPlainText(f.Node)
-	hasEndDetails := f.Problem != nil || f.Exit != nil || f.Link != ""
+	hasEndDetails := f.Problem != nil || f.Exit != nil && *f.Exit != Exit{} || f.Link != ""
 	if hasOutput || hasStatus || hasEndDetails {
 		return false
 	}
@@ -101,6 +103,12 @@ func (f *Frame) appendPlain(b []byte) []byte {
 	b = appendMember(b, `,"outcome":"`, f.Outcome, `"`)
 	b = appendMember(b, `,"result":`, f.Result, "")
 	b = appendMember(b, `,"node":"`, f.Node, `"`)
+	if f.Exit != nil {
+		b = append(b, `,"exit":{"status":0}`...)
+	}
+	if f.Size != nil {
+		b = strconv.AppendInt(append(b, `,"size":`...), int64(*f.Size), 10)
+	}
 	return append(b, '}')
 }
 

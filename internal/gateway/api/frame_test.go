@@ -29,12 +29,11 @@ func TestSend_writesWhatPackageJSONWould(t *testing.T) {
 		default:
 			v.SetUint(1)
 		}
-		if f.Size == nil { // Raw bytes have a format of their own.
-			frames = append(frames, f)
-		}
+		frames = append(frames, f)
 	}
+	frames = append(frames, Frame{Type: "end", Exit: &Exit{Status: 1}}, Frame{Type: "heartbeat", Node: `"é"`})
 	for _, f := range frames {
-		for _, lines := range []bool{true, false} {
+		for _, lines := range []bool{true, f.Size != nil} { // Raw bytes come only with lines.
 			got, want := httptest.NewRecorder(), httptest.NewRecorder()
 			out := web.NewStream(got, lines)
 			err, wantErr := errors.Join(f.Send(out, "3"), out.End()), web.NewStream(want, lines).Send(f.Type, "3", f)

@@ -152,7 +152,7 @@ func (s *Stream) Next() (Frame, error) {
 func (s *Stream) read() (f Frame, err error) {
 	line, err := s.in.ReadBytes('\n')
 	if err == nil {
-		err = json.Unmarshal(line, &f)
+		f, err = decodeFrame(line)
 	}
 	if err != nil || f.Size == nil {
 		return f, err
@@ -173,6 +173,37 @@ func (s *Stream) read() (f Frame, err error) {
 		f.Value, err = json.Marshal(f.Bytes)
 	}
 	return f, err
+}
+
+// decodeFrame decodes the line of a frame. Most frames have only the members of a small type. Preparing package json
+// for the others would slow down each short command.
+func decodeFrame(line []byte) (f Frame, err error) {
+	var s struct {
+		Type, Context, Node    string
+		Seq, Dropped           uint64
+		Log                    bool
+		Value, Result          json.RawMessage
+		Problem, Run, Progress json.RawMessage
+		Waiting                *api.Waiting
+		Exit                   *job.Exit
+		Size                   *int
+		Bytes                  []byte
+	}
+	if err := json.Unmarshal(line, &s); err != nil {
+		return f, err
+	}
+	f = Frame{
+		Type: s.Type, Context: s.Context, Node: s.Node, Seq: s.Seq, Dropped: s.Dropped, Log: s.Log,
+		Value: s.Value, Result: s.Result, Waiting: s.Waiting, Exit: s.Exit, Size: s.Size, Bytes: s.Bytes,
+	}
+	return f, errors.Join(decodeMember(s.Problem, &f.Problem), decodeMember(s.Run, &f.Run), decodeMember(s.Progress, &f.Progress))
+}
+
+func decodeMember(text json.RawMessage, into any) error {
+	if text == nil {
+		return nil
+	}
+	return json.Unmarshal(text, into)
 }
 
 // HasMore reports whether a part of another frame has arrived already.

@@ -23,14 +23,8 @@ import (
 // New returns an API on mux that describes itself at /openapi.json. Each document that a handler returns passes
 // through filter, which removes what the client may not see. filter may be nil.
 func New(mux *http.ServeMux, filter func(ctx context.Context, document any) any, title, version, description string) huma.API {
-	config := huma.DefaultConfig(title, version)
+	config := newConfig(filter, title, version)
 	config.Info.Description = description
-	// The docs page would load files from other sites, and the default hooks would add a field to response bodies.
-	config.DocsPath = ""
-	config.SchemasPath = ""
-	config.OpenAPIPath = "" // See serveDocuments.
-	config.CreateHooks = nil
-	config.RejectUnknownQueryParameters = true
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"token": {
 		Type: "http", Scheme: "bearer", Description: "A token from the file tokens in the keys directory of the server. A server without keys needs none.",
 	}}
@@ -39,17 +33,51 @@ func New(mux *http.ServeMux, filter func(ctx context.Context, document any) any,
 		Description: "The URL of the dashboard, if one is known that the client can use.", Schema: &huma.Schema{Type: huma.TypeString},
 	}}
 	config.OnAddOperation = append(config.OnAddOperation, describeLinks, describeProblems)
-	config.Transformers = append(config.Transformers, toProblem)
 	// huma would describe the type of its own errors, which no client gets.
 	config.Components.Schemas.RegisterTypeAlias(errorType(), reflect.TypeFor[web.Problem]())
+	api := humago.New(mux, config)
+	serveDocuments(mux, api.OpenAPI())
+	return api
+}
+
+// Undescribed is like [New] for a client in the same process, which has checked its requests itself. The API has neither a
+// description nor schemas, because building them would slow down each short command.
+func Undescribed(mux *http.ServeMux, filter func(ctx context.Context, document any) any) huma.API {
+	config := newConfig(filter, "", "")
+	config.Components.Schemas = noSchemas{config.Components.Schemas}
+	config.OnAddOperation = append(config.OnAddOperation, func(_ *huma.OpenAPI, op *huma.Operation) {
+		op.SkipValidateParams, op.SkipValidateBody = true, true
+	})
+	return humago.New(mux, config)
+}
+
+// noSchemas describes no struct.
+type noSchemas struct{ huma.Registry }
+
+// Schema implements [huma.Registry].
+func (r noSchemas) Schema(t reflect.Type, allowRef bool, hint string) *huma.Schema {
+	if t.Kind() == reflect.Struct || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
+		return &huma.Schema{Type: huma.TypeObject}
+	}
+	return r.Registry.Schema(t, allowRef, hint)
+}
+
+// newConfig returns the settings that decide how an API answers.
+func newConfig(filter func(ctx context.Context, document any) any, title, version string) huma.Config {
+	config := huma.DefaultConfig(title, version)
+	// The docs page would load files from other sites, and the default hooks would add a field to response bodies.
+	config.DocsPath = ""
+	config.SchemasPath = ""
+	config.OpenAPIPath = "" // See serveDocuments.
+	config.CreateHooks = nil
+	config.RejectUnknownQueryParameters = true
+	config.Transformers = append(config.Transformers, toProblem)
 	if filter != nil {
 		config.Transformers = append(config.Transformers, func(ctx huma.Context, _ string, document any) (any, error) {
 			return filter(ctx.Context(), document), nil
 		})
 	}
-	api := humago.New(mux, config)
-	serveDocuments(mux, api.OpenAPI())
-	return api
+	return config
 }
 
 // serveDocuments serves doc as JSON and YAML, each also in OpenAPI 3.0. Below a prefix, these name it as their server,

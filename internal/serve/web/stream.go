@@ -142,6 +142,15 @@ func (s *Stream) SendBytes(event any, data []byte) error {
 	return err
 }
 
+// AppendBytes is [Stream.SendBytes] for an event that encode appends to a buffer, as one line of JSON.
+func (s *Stream) AppendBytes(encode func([]byte) []byte, data []byte) error {
+	if err := s.Append("", "", encode); err != nil {
+		return err
+	}
+	_, err := s.burst.Write(data)
+	return err
+}
+
 // SendOnly writes the only event of a response in [Frames], followed by raw bytes. The response then has a length, so
 // large bytes need no chunks and no copy, and the client can read them into one buffer. The event has size bytes. They
 // begin with data, and the caller writes the others to the response.
