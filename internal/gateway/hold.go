@@ -32,6 +32,7 @@ func (g *Gateway) registerHold(routes huma.API) {
 	op := operation("hold", http.MethodPost, pathContexts, "Hold a context that only waits for its cancel", 403, 429, 503)
 	op.Description = "This is for a client that starts one request after another. A cancel of all work of its owner ends this context, too, and so tells the client to stop. " +
 		"The frame end has the outcome canceled then. With any other end, the gateway is stopping: hold a context at another one."
+	op.Description += " A job may send Prefer: series=TEXT with this request, and with those for its work. Once the job is canceled, no such work begins."
 	op.Responses = map[string]*huma.Response{"200": {Description: "The stream.", Content: streamsOf(routes), Headers: map[string]*huma.Param{
 		headerContext: {Description: "Id of the context.", Schema: &huma.Schema{Type: huma.TypeString}},
 	}}}
