@@ -150,7 +150,8 @@ func commandOf(w *job.Work) stored.Command {
 		}
 		return c
 	}
-	if c.Argument = w.Arg; len(w.Arg) > maxCompared {
+	c.Argument = w.Arg
+	if len(w.Arg) > maxCompared {
 		return c
 	}
 	if value, ok := meaning.OfJSON(w.Arg); ok {

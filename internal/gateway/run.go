@@ -159,7 +159,8 @@ func (g *Gateway) decodeAndRun(c *call, r *http.Request, body *body) *answer {
 		to.w.Header().Set(headerApplied, fmt.Sprintf("wait=%d", int(timeout.Seconds())))
 	}
 	_, wantsSteps := web.Preference(r.Header.Values(web.HeaderPrefer), api.PreferSteps)
-	to.tellsSteps = wantsSteps && to.kind == web.Frames && to.upload == nil && to.input == nil
+	hasWholeBody := to.upload == nil && to.input == nil
+	to.tellsSteps = wantsSteps && to.kind == web.Frames && hasWholeBody
 	c.work = in.work(body.Data, timeout)
 	c.work.Format = formatOf(r.Header)
 	if to.upload != nil { // The body has only the start of the argument.

@@ -41,14 +41,16 @@ func echo(_ context.Context, arg any) (any, error) { return arg, nil }
 
 func queuedJob() Job {
 	job := workJob()
-	job.Queue, job.Detach, job.Unattended = true, true, runs.Forever
+	job.Queue, job.Detach = true, true
+	job.Unattended = runs.Forever
 	return job
 }
 
 func TestGroup_endsWithACancelOfItsBatch(t *testing.T) {
 	t.Parallel()
 	ann, far := serveRuns(t, echo)
-	ctx, c, job := testkit.Soon(t), Joined(ann), queuedJob()
+	ctx, c := testkit.Soon(t), Joined(ann)
+	job := queuedJob()
 	job.Batch = identity.New()
 	group, release := c.Group(ctx, job.Batch, true)
 	defer release()

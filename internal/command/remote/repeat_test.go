@@ -46,10 +46,11 @@ func TestExec_repeatsARunOfRelease07(t *testing.T) {
 		"json":     func(j *Job) { j.JSON = value.JSON(`{"a":1,"b":2}`) },
 		"endpoint": func(j *Job) { j.Endpoint = "run" },
 		"nothing":  func(j *Job) { j.JSON = nil },
-		"words":    func(j *Job) { j.JSON, j.Program, j.Args = nil, true, []string{"a", "<b>"} },
+		"words":    func(j *Job) { useWords(j, "a", "<b>") },
 		"program": func(j *Job) {
-			j.Actor, j.JSON, j.Program, j.Args = "sh", nil, true, []string{"a"}
-			j.Env, j.Dir, j.Delay = map[string]string{"A": "b"}, "dir", time.Hour
+			useWords(j, "a")
+			j.Actor, j.Delay = "sh", time.Hour
+			j.Env, j.Dir = map[string]string{"A": "b"}, "dir"
 		},
 	} {
 		j := queuedJob()
@@ -77,6 +78,11 @@ func TestExec_refusesARepeatWithOtherOptions(t *testing.T) {
 	must.Get(Exec(testkit.Soon(t), Joined(ann), j))
 	j.Priority = 1
 	wantReused(t, "another priority", ann, j)
+}
+
+func useWords(j *Job, args ...string) {
+	j.JSON = nil
+	j.Program, j.Args = true, args
 }
 
 func wantReused(t *testing.T, what string, n *cluster.Node, j Job) {

@@ -74,12 +74,13 @@ func (f Frame) Send(out *web.Stream, id string) error {
 // isPlain reports whether appendPlain can encode f. That holds for most values, and for the end of a successful call or program.
 func (f *Frame) isPlain() bool {
 	hasOutput := len(f.Bytes) > 0 || f.Dropped != 0 || f.Log
-	hasStatus := f.Run != nil || f.Waiting != nil || f.Progress != nil || !isPlainText(f.Node)
-	hasEndDetails := f.Problem != nil || f.Exit != nil && *f.Exit != Exit{} || f.Link != ""
+	hasStatus := f.Run != nil || f.Waiting != nil || f.Progress != nil
+	hasBadExit := f.Exit != nil && *f.Exit != Exit{}
+	hasEndDetails := f.Problem != nil || hasBadExit || f.Link != ""
 	if hasOutput || hasStatus || hasEndDetails {
 		return false
 	}
-	return isPlainJSON(f.Value) && isPlainJSON(f.Result)
+	return isPlainJSON(f.Value) && isPlainJSON(f.Result) && isPlainText(f.Node)
 }
 
 // isPlainJSON reports whether package json would write text as it is, or omit it.
@@ -87,7 +88,7 @@ func isPlainJSON(text []byte) bool { return len(text) == 0 || jsonscan.IsCompact
 
 // isPlainText reports whether text certainly needs no escapes in a string of JSON.
 func isPlainText(text string) bool {
-	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' })
+	return !strings.ContainsAny(text, `"\`) && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
 // appendPlain appends the JSON of a plain frame to b, much faster than package json. Type, Context, Instance and Outcome

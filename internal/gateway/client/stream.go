@@ -51,8 +51,8 @@ type Frame struct {
 
 // isKeepAlive reports whether f only shows that the connection works.
 func (f *Frame) isKeepAlive() bool {
-	hasNews := f.Waiting != nil || f.Progress != nil || f.Seq > 0 || f.Node != ""
-	return f.Type == "heartbeat" && !hasNews
+	hasNews := f.Waiting != nil || f.Progress != nil || f.Seq > 0
+	return f.Type == "heartbeat" && !hasNews && f.Node == ""
 }
 
 // A Stream reads the frames of an answer. It skips heartbeats that say nothing.

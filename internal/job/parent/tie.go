@@ -143,7 +143,8 @@ func (t *Tie) follow(ctx context.Context, lead *Tie) (isSettled bool) {
 
 // inherit gives t the cancel of lead, if that has one and t has none. It reports whether t has one then.
 func (t *Tie) inherit(lead *Tie) bool {
-	if t.cancel == nil && lead != nil && isClosed(lead.done) && lead.cancel != nil {
+	hasEnded := lead != nil && isClosed(lead.done)
+	if t.cancel == nil && hasEnded && lead.cancel != nil {
 		t.owner, t.cancel = lead.owner, lead.cancel
 	}
 	return t.cancel != nil
