@@ -22,3 +22,9 @@ func TestGatewayName_isEmptyForACommand(t *testing.T) {
 		t.Errorf("a command has the gateway %q, and another client %q", own, other)
 	}
 }
+
+// Without schemas, huma panics at a parameter that is a string and has a default.
+func TestForCommand_buildsAllRoutes(t *testing.T) {
+	t.Parallel()
+	ForCommand().Prepare("livez")
+}

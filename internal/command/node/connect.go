@@ -99,7 +99,7 @@ func (c *connection) client() (*client.Client, error) {
 // prepare does what needs no cluster, while the command waits for the answers to its join.
 func (c *connection) prepare(joining remote.Joining) {
 	// With its gateway, even the shortest command would fill the smallest heap, and take a fifth longer for a collection.
-	memlimit.AllowHeadroom()
+	memlimit.AllowHeadroomLazily()
 	if c.firstJob != nil {
 		joining.Prepare(c.firstJob)
 	}

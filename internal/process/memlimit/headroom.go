@@ -27,6 +27,21 @@ func AllowHeadroom() {
 	}
 }
 
+// AllowHeadroomLazily is [AllowHeadroom] for a process that usually ends before its first collection. Only after that
+// does it read the limit, which takes a short command 2 % of its time. The first 16 MiB fit any limit.
+func AllowHeadroomLazily() {
+	var stats debug.GCStats
+	debug.ReadGCStats(&stats)
+	if stats.NumGC > 0 || os.Getenv("GOGC") != "" {
+		AllowHeadroom()
+		return
+	}
+	runtime.AddCleanup(new(*byte), func(percent int) {
+		debug.SetGCPercent(percent)
+		AllowHeadroom()
+	}, debug.SetGCPercent(maxPercent))
+}
+
 // retarget sets the target for the live heap, now and after each collection. current is the target in effect.
 func retarget(current int) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}

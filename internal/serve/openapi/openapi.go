@@ -51,11 +51,15 @@ func Undescribed(mux *http.ServeMux, filter func(ctx context.Context, document a
 	return humago.New(mux, config)
 }
 
-// noSchemas describes no struct.
+// noSchemas describes no struct, and no parameter that is a string. Without a schema, huma skips some twenty searches in
+// the long tag of each. Such a parameter cannot have a default.
 type noSchemas struct{ huma.Registry }
 
 // Schema implements [huma.Registry].
 func (r noSchemas) Schema(t reflect.Type, allowRef bool, hint string) *huma.Schema {
+	if t.Kind() == reflect.String && hint == "" {
+		return nil
+	}
 	if t.Kind() == reflect.Struct || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
 		return &huma.Schema{Type: huma.TypeObject}
 	}
