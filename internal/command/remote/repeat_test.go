@@ -27,8 +27,8 @@ func queueAsRelease07(t *testing.T, n *cluster.Node, j Job) {
 		return sha256.Sum256(fmt.Appendf([]byte(kind), "%q %q %q %q %q %q", j.Actor, j.Endpoint, j.Args, argument, j.Env, j.Dir))
 	}
 	hashes := queue.RequestHashes{sum("", j.JSON)}
-	if value, ok := meaning.OfJSON(j.JSON); ok {
-		hashes = append(hashes, sum("value ", value[:]))
+	if meant, ok := meaning.OfJSON(j.JSON); ok {
+		hashes = append(hashes, sum("value ", meant[:]))
 	}
 	w := (&execution{Job: j}).work()
 	w.SetID(j.ChosenID, hashes, true)

@@ -10,11 +10,11 @@ import (
 	"github.com/tandem-actors/tandem/internal/serve/web"
 )
 
-// PreferSteps, in the header Prefer, asks for a heartbeat as soon as a call waits, and when it is sent to an actor. It is a
+// PreferSteps in the header Prefer asks for a heartbeat as soon as a call waits, and when it is sent to an actor. It is a
 // preference, because a gateway refuses a header of Tandem's that it does not know.
 const PreferSteps = "steps"
 
-// PreferSeries, in the header Prefer, has a text that a job sends with a context that it holds, and with each request for
+// PreferSeries in the header Prefer has a text that a job sends with a context that it holds, and with each request for
 // work under that context. Once the job is canceled, no such work begins.
 const PreferSeries = "series"
 

@@ -11,7 +11,6 @@ type Await struct {
 	Attached bool          `cbor:"2,keyasint,omitempty"` // The sender counts as a reader meanwhile.
 	Gateway  string        `cbor:"3,keyasint,omitempty"` // The name of the node that serves the reader, unless that is a node itself.
 	Left     Leaving       `cbor:"4,keyasint,omitempty"` // If not zero, the gateway reports that the reader has left.
-
 }
 
 // A Leaving says how a client has left its gateway.

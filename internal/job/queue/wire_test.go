@@ -109,8 +109,13 @@ func TestExchange_W5_needsTheProofOfATermUnlessItIsEmpty(t *testing.T) {
 	t.Parallel()
 	one := make([]journal.RunRecord, 1)
 	for _, x := range []queue.Exchange{
-		{Wants: make([]queue.Want, 1)}, {States: one}, {Ended: one}, {Returned: make([]queue.Return, 1)},
-		{Renew: make([]identity.UUID, 1)}, {IsUnsure: true}, {Input: new(queue.Input)},
+		{Wants: make([]queue.Want, 1)},
+		{States: one},
+		{Ended: one},
+		{Returned: make([]queue.Return, 1)},
+		{Renew: make([]identity.UUID, 1)},
+		{IsUnsure: true},
+		{Input: new(queue.Input)},
 	} {
 		if queue.IsSample(&x) {
 			t.Errorf("%+v is answered without a commit", x)

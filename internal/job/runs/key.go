@@ -47,8 +47,9 @@ func explainRefusal(err error) error {
 		return job.Refuse(job.CodeNotAllowed, err)
 	case queue.Unserved:
 		return job.Refuse(job.CodeNoDispatcher, err)
+	default:
+		return err
 	}
-	return err
 }
 
 // awaitKey calls try until its error is not [ErrKeyBusy], but for at most keyTimeout.

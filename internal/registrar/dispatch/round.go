@@ -37,7 +37,6 @@ type round struct {
 	writes       map[identity.UUID]*store.Entry
 	writtenBytes int                             // Bytes of the writes.
 	notices      map[identity.UUID]*queue.Notice // By node.
-
 }
 
 // begin starts a new round, the transaction for one batch of requests. It forgets the previous round's reads, writes
