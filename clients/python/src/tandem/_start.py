@@ -40,7 +40,7 @@ new_id.__module__ = "tandem"  # A migration of Django stores the path of a defau
 class StartRetry(Retry):
     """Adds an id to the request that starts a run, and then also repeats it while it is in doubt.
 
-    A run without a queue or a key gets only an id that the caller has chosen, because the gateway must look that up first.
+    A run without a queue or a key gets only an id that the caller has chosen, because the gateway must look it up.
     """
 
     is_in_doubt = False
