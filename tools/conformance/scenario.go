@@ -41,9 +41,9 @@ func parseScenarios(text string) ([]scenario, error) {
 	return all, nil
 }
 
-// idInName matches a scenario ID in a test name. It excludes R and S, because test names also carry numbered rules:
-// R1 to R13 of package context, and S1 to S20 of the history's store.
-var idInName = regexp.MustCompile(`^[A-QT-Z]\d\d$`)
+// idInName matches a scenario ID in a test name. It excludes R, S and W, because test names also carry numbered rules:
+// R of package context, S of the history's store, and W of package run.
+var idInName = regexp.MustCompile(`^[A-QT-VX-Z]\d\d$`)
 
 // idsIn returns the scenario IDs in the name of a test and its parents. An ID is a letter and two digits, after an
 // underscore and before another underscore or the end. label is the name up to the last subtest with an ID, so that

@@ -206,7 +206,7 @@ func TestFact_W6_aLaterAttemptOfACanceledRunGetsTheCancel(t *testing.T) {
 	})
 }
 
-func TestFact_Q39_letsNoNodeActForAnotherOwner(t *testing.T) {
+func TestFact_Q39LetsNoNodeActForAnotherOwner(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.join("a", "job")
 		given := w.report(w.takes(a, w.add(by("alice")))[0], journal.RunRunning)
